@@ -1,7 +1,7 @@
-//! How many entries a second three members take from proposal to application, all in one thread, without wire and disk.
+//! Measures the entries per second that three members take from proposal to apply, on one thread and without network or disk.
 //!
-//! Everything that a driver does beside the protocol is left out: messages are handed over as they are, and a write is synced as soon
-//! as it is asked for. What remains is what the protocol itself costs a cluster. Memory comes from the product's allocator.
+//! Messages are passed unencoded and writes complete immediately, so only the protocol's cost remains. Uses the same allocator as
+//! the server.
 
 use bytes::Bytes;
 use consensus::{Configuration, Consensus, Input, Instant, NodeId, Output, Position, Promise, Role};
@@ -14,10 +14,10 @@ use std::time::Duration;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Bytes of an entry: a put of 256 bytes.
+/// Entry size for a 256-byte put.
 const ENTRY_BYTES: usize = 300;
 
-/// Entries between two snapshots, as in the product; the log before them goes.
+/// Entries between snapshots, as in the server. Each snapshot compacts the log.
 const SNAPSHOT_ENTRIES: u64 = 100_000;
 
 struct Member {
@@ -26,7 +26,7 @@ struct Member {
     since_snapshot: u64,
 }
 
-/// Members that hear each other at once.
+/// A cluster with instant message delivery.
 struct Cluster {
     members: Vec<Member>,
     wire: VecDeque<(NodeId, NodeId, Message)>,
@@ -35,7 +35,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Three, of whom the first leads.
+    /// Creates three members and elects the first.
     fn new() -> Cluster {
         let ids = [NodeId(1), NodeId(2), NodeId(3)];
         let member = |id: NodeId| {
@@ -59,7 +59,7 @@ impl Cluster {
         cluster
     }
 
-    /// Gives one member an input, and carries out what it asks for.
+    /// Steps one member and executes its outputs.
     fn step(&mut self, at: usize, input: Input<Message>) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
@@ -74,7 +74,7 @@ impl Cluster {
                         black_box(persist);
                     }
                     Output::Apply { entries } => {
-                        let position = entries.last().expect("there is something to apply").position;
+                        let position = entries.last().expect("Apply is never empty").position;
                         member.applied = position.index;
                         member.since_snapshot += entries.len() as u64;
                         black_box(entries);
@@ -87,22 +87,22 @@ impl Cluster {
         }
     }
 
-    /// Delivers until nobody has anything left to say.
+    /// Delivers messages until none are in flight.
     fn settle(&mut self) {
         while let Some((from, to, message)) = self.wire.pop_front() {
             self.step(to.0 as usize - 1, Input::Receive { from, message });
         }
     }
 
-    /// Proposes a batch, and sees it applied everywhere.
+    /// Proposes a batch and runs until all members have applied it.
     fn replicate(&mut self, commands: Vec<Bytes>) {
         let upto = self.members[0].applied + commands.len() as u64;
-        // Each batch takes its time; once in a while a heartbeat is due.
+        // Advance the clock so that heartbeats fire occasionally.
         self.now = self.now + Duration::from_micros(50);
         self.step(0, Input::Propose { commands });
         self.settle();
-        // The followers hear of the last commit with what comes next, at the latest with a heartbeat.
-        assert!(self.members.iter().all(|member| member.applied >= upto), "a batch was not applied by all");
+        // Followers learn the commit index from the next append or heartbeat.
+        assert!(self.members.iter().all(|member| member.applied >= upto), "a member did not apply the batch");
         for member in &mut self.members {
             if member.since_snapshot >= SNAPSHOT_ENTRIES {
                 member.since_snapshot = 0;
@@ -123,7 +123,7 @@ fn replication(criterion: &mut Criterion) {
         group.throughput(Throughput::Elements(size));
         group.bench_function(BenchmarkId::new("entries in batches of", size), |bencher| {
             let mut cluster = Cluster::new();
-            // Clients' requests are encoded before the protocol sees them: that is not its cost, but letting go of them is.
+            // Requests are encoded before they reach the protocol, so measure freeing them but not building them.
             let batch = || (0..size).map(|_| Bytes::copy_from_slice(&data)).collect::<Vec<_>>();
             bencher.iter_batched(batch, |commands| cluster.replicate(commands), criterion::BatchSize::SmallInput);
         });

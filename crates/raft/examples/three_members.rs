@@ -1,8 +1,8 @@
-//! Three members in one process: they elect a leader, replicate, lose the leader, go on, and take it back.
+//! Three members in one process elect a leader, replicate entries, survive the leader's crash and let it rejoin.
 //!
 //!     cargo run -p raft --example three_members
 //!
-//! Disks, network and clock are plain values here, so every run prints the same story.
+//! Disks, network and clock are simulated, so the output is deterministic.
 
 use bytes::Bytes;
 use consensus::{
@@ -31,7 +31,7 @@ fn main() {
 
     for id in MEMBERS {
         let held = &cluster.running[&id].machine;
-        cluster.tell(id, &format!("holds {}", held.join(", ")));
+        cluster.tell(id, &format!("has applied {}", held.join(", ")));
         assert_eq!(*held, ["red", "green", "blue", "cyan", "pink"]);
     }
 }
@@ -40,35 +40,35 @@ fn main() {
 #[derive(Default)]
 struct Cluster {
     now: Instant,
-    /// What is to happen next: to which member, and what. Network and disks put their events here.
+    /// Pending network and disk events, each with its target member.
     events: VecDeque<(NodeId, Input<Message>)>,
     running: BTreeMap<NodeId, Member>,
-    /// A disk outlives its member's process.
+    /// Disks survive a crash.
     disks: BTreeMap<NodeId, Disk>,
     starts: u64,
 }
 
-/// What is lost when the process dies.
+/// A member's volatile state.
 struct Member {
     raft: Raft,
     /// The state machine: the list of all commands.
     machine: Vec<String>,
-    /// Differs between two processes of the same member.
+    /// Changes on every restart.
     incarnation: u64,
 }
 
 impl Cluster {
-    /// Handles one event. If there is none, time passes until the first deadline of any member.
+    /// Handles one event. If there is none, advances the clock to the earliest deadline.
     fn turn(&mut self) {
         self.now = self.now + Duration::from_micros(100);
-        assert!(self.now < Instant::ZERO + Duration::from_secs(60), "this takes too long");
+        assert!(self.now < Instant::ZERO + Duration::from_secs(60), "timed out");
         let (id, input) = self.events.pop_front().unwrap_or_else(|| {
             let deadlines = self.running.iter().map(|(&id, member)| (member.raft.deadline(), id));
-            let (deadline, id) = deadlines.min().expect("a member runs");
+            let (deadline, id) = deadlines.min().expect("at least one member is running");
             self.now = self.now.max(deadline);
             (id, Input::Timeout)
         });
-        // What is sent to a dead member is lost.
+        // Messages to a crashed member are lost.
         let Some(member) = self.running.get_mut(&id) else { return };
         let mut outputs = Vec::new();
         member.raft.step(self.now, input, &mut outputs);
@@ -80,7 +80,7 @@ impl Cluster {
     fn carry_out(&mut self, id: NodeId, output: Output<Message, raft::Decision>) {
         let disk = self.disks.entry(id).or_default();
         match output {
-            // `Persisted` comes after the sync, never before: `raft` then sends the votes and answers that depend on this write.
+            // Report `Persisted` only after the fsync: it releases the votes and acknowledgements that depend on this write.
             Output::Persist(persist) => {
                 let ticket = persist.ticket;
                 disk.write(persist);
@@ -88,26 +88,27 @@ impl Cluster {
             }
             Output::Send { to, message } => self.events.push_back((to, Input::Receive { from: id, message })),
             Output::Apply { entries } => {
-                let position = entries.last().expect("there is always one").position;
-                // A new leader's first entry is empty. It is no command.
+                let position = entries.last().expect("Apply is never empty").position;
+                // Skip the empty no-op entry of a new leader.
                 let commands = entries.iter().filter(|entry| !entry.data.is_empty());
                 let commands = commands.map(|entry| String::from_utf8_lossy(&entry.data).into_owned());
-                self.running.get_mut(&id).expect("it runs").machine.extend(commands);
+                self.running.get_mut(&id).expect("member is running").machine.extend(commands);
                 self.events.push_back((id, Input::Applied { position }));
             }
-            // The state machine needs entries that `raft` no longer has in memory. Here that is after a restart.
+            // The state machine needs entries that are not cached. In this example, that happens after a restart.
             Output::Fetch(fetch) => {
                 let (reader, entries) = (fetch.reader, disk.read(fetch));
                 self.events.push_back((id, Input::Fetched { reader, entries }));
             }
             Output::Explain(decision) => self.tell(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
-            // Snapshots are for logs that were cut; `ReadReady`, `Drop` and `Told` are answers to inputs that nobody gives here.
-            other => unreachable!("nothing here leads to {other:?}"),
+            // This example never compacts the log, so it needs no snapshots. None of its inputs results in `ReadReady`, `Drop` or
+            // `Told`.
+            other => unreachable!("unexpected output {other:?}"),
         }
     }
 
-    /// Starts a member with what is on its disk. The first time that is nothing.
+    /// Starts a member from its disk, which is empty on the first start.
     fn start(&mut self, id: NodeId) {
         self.tell(id, "starts");
         self.starts += 1;
@@ -122,7 +123,7 @@ impl Cluster {
         self.running.insert(id, Member { raft, machine: Vec::new(), incarnation });
     }
 
-    /// Kills a member's process. The others notice that nobody listens at its address any more.
+    /// Kills a member. Its peers see their connections refused.
     fn kill(&mut self, id: NodeId) {
         self.tell(id, "dies");
         self.running.remove(&id);
@@ -132,7 +133,7 @@ impl Cluster {
         }
     }
 
-    /// Waits for a leader and gives it commands. `next()` is `Some` on a leader that takes them.
+    /// Waits for a leader and proposes `commands`. `next()` is `Some` on a leader that accepts proposals.
     fn propose(&mut self, commands: &[&'static str]) -> NodeId {
         let leader = loop {
             match self.running.values().find(|member| member.raft.next().is_some()) {
@@ -140,7 +141,7 @@ impl Cluster {
                 None => self.turn(),
             }
         };
-        self.tell(leader, &format!("is asked to add {}", commands.join(", ")));
+        self.tell(leader, &format!("proposes {}", commands.join(", ")));
         let commands = commands.iter().map(|&command| Bytes::from(command)).collect();
         self.events.push_back((leader, Input::Propose { commands }));
         leader
@@ -157,7 +158,7 @@ impl Cluster {
     }
 }
 
-/// What a member must find again after a crash. The log is never cut here, so entry n is at n − 1.
+/// A member's durable state. The log is never compacted, so entry n is at offset n − 1.
 #[derive(Default)]
 struct Disk {
     promise: Promise,
@@ -173,12 +174,12 @@ impl Disk {
         }
     }
 
-    /// A real disk stops at `fetch.budget`. This log is short.
+    /// A real driver must respect `fetch.budget`. This log is short enough to ignore it.
     fn read(&self, fetch: Fetch) -> Vec<Entry> {
         self.log[fetch.first as usize - 1..fetch.last as usize].to_vec()
     }
 
-    /// `applied` stays at its default, the log's beginning: the state machine was in memory only.
+    /// `applied` stays at the start of the log, because the state machine is not persisted.
     fn recovered(&self) -> Recovered {
         let runs = self.log.chunk_by(|one, next| one.position.epoch == next.position.epoch);
         let terms = runs.map(|run| (run[0].position.index, run[0].position.epoch)).collect();
@@ -187,7 +188,7 @@ impl Disk {
     }
 }
 
-/// `cargo test` runs the example, too: the crate's test program has this file as a module.
+/// Runs the example under `cargo test`: the crate's test binary includes this file as a module.
 #[test]
 fn three_members_hold_the_same_in_the_end() {
     main();

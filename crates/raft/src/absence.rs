@@ -1,16 +1,16 @@
 //! Handles a pause of this member, for example when its machine was migrated, suspended or starved.
 //!
-//! After the pause its clock has jumped, and the peers seem silent. But they may have been sending all the time, or all may have paused together. So
-//! a member whose timer expired long ago first reads its pending messages. Then it waits for one more heartbeat (a leader also for the answers,
-//! however far away the peers are) before it treats the peers as failed:
+//! After a pause the clock has jumped and the peers appear unresponsive, although they may have kept sending, or may have been
+//! paused too. A member whose timer is long overdue therefore gets a grace period before it treats its peers as failed. It
+//! processes its queued messages and waits for one more heartbeat; a leader also allows for a worst-case round trip:
 //!
 //! ```text
-//!   follower  ──heard──────────────╳ stands still ╳──wakes──────heartbeat──▶ stands, if nothing was heard by now
-//!   leader    ──heartbeat──────────╳ stands still ╳──heartbeat──answers────▶ steps down, if no quorum has answered by now
+//!   follower  ──last contact──╳ paused ╳──resumes────heartbeat──▶ campaigns if no heartbeat has arrived
+//!   leader    ──heartbeat─────╳ paused ╳──heartbeat──responses──▶ steps down if no quorum has responded
 //! ```
 //!
-//! This happens only once per silence, so a machine that is always late still detects failures. Guarantees that depend on the clock are not extended:
-//! a read lease expires on time.
+//! There is only one grace period per loss of contact, so a machine that is always late still detects failures. Guarantees that
+//! depend on the clock are not extended: a read lease expires on time.
 
 use crate::mutant::Mutant;
 use crate::role::Role;
@@ -19,7 +19,7 @@ use consensus::Instant;
 use core::time::Duration;
 
 impl Raft {
-    /// Whether this member's timer ended so long ago that it cannot have run meanwhile.
+    /// Starts a grace period if the timer is so overdue that the process must have been paused.
     pub(crate) fn notice_absence(&mut self) {
         if self.is_alone() || self.config.is_bent(Mutant::BlamesOthersForAbsence) {
             return;
@@ -48,7 +48,7 @@ impl Raft {
         }
     }
 
-    /// The time until which this member does not treat a silent peer as failed.
+    /// End of the grace period, during which unresponsive peers are not treated as failed.
     pub(crate) fn judges_from(&self) -> Instant {
         if self.returned == Instant::ZERO {
             return Instant::ZERO;
@@ -56,8 +56,8 @@ impl Raft {
         self.returned + self.journey() + self.config.heartbeat_interval
     }
 
-    /// The longest that a word from the others takes, or, for a leader, an answer: a round trip of half an election timeout is the most with
-    /// which a cluster works.
+    /// Maximum one-way latency or, for a leader, round-trip time. A cluster tolerates round trips of up to half an election
+    /// timeout.
     fn journey(&self) -> Duration {
         self.config.election_timeout / if self.role.leading().is_some() { 2 } else { 4 }
     }

@@ -1,19 +1,19 @@
-//! Lets a member rejoin after its disk has lost synced data. Quorate's servers refuse to start then (DESIGN 11); this is for others who embed the
-//! crate, and the simulator runs it.
+//! Lets a member rejoin after its disk has lost synced data. Quorate's servers refuse to start in that case (DESIGN 11); this
+//! module is for other users of the crate, and the simulator exercises it.
 //!
-//! It may have voted in this very term or in a later one, and it may have confirmed entries that are committed because of that. Until
-//! it knows better it is no part of any quorum: it neither votes nor stands, it confirms entries only once they are committed
-//! without it, and it does not echo the contexts by which a leader counts who follows it.
+//! Such a member may have voted in the current or a later term, and entries may have been committed on its acknowledgement. It
+//! therefore stays out of all quorums until it has recovered: it does not vote or campaign, acknowledges only entries that were
+//! committed without it, and does not echo heartbeat contexts.
 //!
 //! ```text
-//!   start ──▶ asks the leader for a read index ──▶ holds that index, synced ──▶ writes it down ──▶ votes again
+//!   start ──▶ requests a read index ──▶ syncs the log up to it ──▶ persists the hard state ──▶ votes again
 //! ```
 //!
-//! The leader's answer is the word of a quorum *of others*, given after this start: what was committed before is below that index, and
-//! nobody else leads. Two election timeouts must have passed as well, so that no candidacy is left which this member might have
-//! voted for; and its vote in this term goes to the leader, who has won that term already.
+//! The read index is confirmed after the restart by a quorum of *other* members, so it covers all earlier commits and proves that
+//! there is no other leader. The member also waits two election timeouts, so that every campaign in which it may have voted has
+//! ended. Its vote for the current term goes to the leader, which has already won that term.
 //!
-//! The leader's part is to forget what this member once confirmed: see [`crate::Progress`] and the incarnation of a link.
+//! The leader, in turn, resets the member's [`crate::Progress`] when the link reports a new incarnation.
 
 use crate::read::HEARTBEATS_TO_ASK_AGAIN;
 use crate::{Body, Decision, Raft};
@@ -32,11 +32,11 @@ pub(crate) struct Abstention {
 enum AbstentionStage {
     /// No leader is known.
     Alone,
-    /// A leader was asked.
+    /// A ReadIndex request is in flight.
     Asked { leader: NodeId, context: Bytes, since: Instant },
-    /// It answered, as leader of `term`: once `index` is here, all that is committed is.
+    /// The leader of `term` confirmed that `index` covers all committed entries.
     Answered { leader: NodeId, term: u64, index: u64 },
-    /// It is, and is being written down.
+    /// The log has caught up, and the hard state is being persisted.
     Persisting(Ticket),
 }
 
@@ -52,7 +52,7 @@ impl Raft {
         self.abstention.is_some()
     }
 
-    /// Does what can be done now to vote again.
+    /// Advances the abstention to its next stage, if possible.
     pub(crate) fn advance_abstention(&mut self) {
         let Some(abstention) = &self.abstention else { return };
         let leader = self.leader();
@@ -69,7 +69,7 @@ impl Raft {
             }
             AbstentionStage::Asked { leader: asked, since, context } if leader == Some(*asked) => {
                 if self.now.since(*since) >= patience {
-                    // The same question: an answer that took longer counts, too.
+                    // Reuse the context, so that a late response still counts.
                     let (leader, context) = (*asked, context.clone());
                     self.set_stage(AbstentionStage::Asked { leader, context: context.clone(), since: self.now });
                     self.send_beside_terms(leader, Body::ReadIndex { context });
@@ -84,7 +84,7 @@ impl Raft {
         }
     }
 
-    /// The leader confirmed a read index: perhaps the one that this member waits for.
+    /// Records a confirmed read index if it matches the abstention's request.
     pub(crate) fn on_commit_confirmed(&mut self, confirmed: &Bytes, index: u64) {
         let Some(Abstention { stage: AbstentionStage::Asked { leader, context, .. }, .. }) = &self.abstention else { return };
         if context == confirmed {
@@ -93,7 +93,7 @@ impl Raft {
         }
     }
 
-    /// Something was persisted: perhaps that.
+    /// Ends the abstention once its hard state is durable.
     pub(crate) fn end_abstention(&mut self) {
         match &self.abstention {
             Some(Abstention { stage: AbstentionStage::Persisting(ticket), .. }) if self.disk.is_synced(*ticket) => {

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use consensus::{Entry, NodeId, Position, Ticket};
 
 impl Raft {
-    /// The leader of this term sends entries that follow `previous`.
+    /// Handles an append from the current leader.
     pub(crate) fn on_append(&mut self, leader: NodeId, previous: Position, mut entries: Vec<Entry>, commit: u64) {
         self.follow(leader);
         if self.installing.is_some() {
-            // The log is about to be replaced. The leader sends again.
+            // The log is about to be replaced. The leader will retry.
             return;
         }
         if let Err(what) = check_run(previous, &entries, self.term) {
@@ -19,7 +19,7 @@ impl Raft {
             return;
         }
         if previous.index < self.committed {
-            // Old news; but up to the commit index all logs are the same.
+            // The append is stale, but all logs match up to the commit index.
             self.answer_append(leader, self.committed);
             return;
         }
@@ -29,7 +29,7 @@ impl Raft {
         }
         let commit = if entries.is_empty() && self.config.is_bent(Mutant::MissesLastCommit) { 0 } else { commit };
         let known = entries.iter().take_while(|entry| self.history.holds(entry.position)).count();
-        // What is there already stays: this append may be an old one, and what follows it may be newer (§5.3).
+        // Keep matching entries: the append may be stale, and the log may have newer entries after it (§5.3).
         let known =
             if self.config.is_bent(Mutant::TruncateOnAnyAppend) && previous.index + 1 > self.committed { 0 } else { known };
         entries.truncate(self.takes_of(&entries, known));
@@ -46,28 +46,29 @@ impl Raft {
         } else if self.config.is_bent(Mutant::TruncateOnAnyAppend) && upto < self.history.last().index {
             self.extend_log(Position::new(self.history.term_at(upto).unwrap_or(0), upto), Vec::new());
         }
-        // Beyond `upto` our log may not be the leader's.
+        // Beyond `upto`, the log may differ from the leader's.
         self.commit_to(commit.min(upto));
         self.answer_append(leader, upto);
     }
 
-    /// The leader of this term says that it leads.
+    /// Handles a heartbeat from the current leader.
     pub(crate) fn on_heartbeat(&mut self, leader: NodeId, commit: u64, context: Bytes) {
         self.follow(leader);
         if commit > self.history.last().index {
-            self.explain(Decision::Nonsense { from: leader, what: "it counts on entries that are not here" });
+            self.explain(Decision::Nonsense { from: leader, what: "commit index is beyond the end of the local log" });
         } else if self.installing.is_none() && !self.config.is_bent(Mutant::MissesLastCommit) {
             self.commit_to(commit);
         }
-        // Who forgot what it promised is counted by no leader.
+        // An abstaining member must not count toward the leader's quorum.
         let context = if self.abstains() { Bytes::new() } else { context };
         self.send(leader, Body::HeartbeatAck { context });
     }
 
-    /// Replies with our term to a leader of a lower term. Otherwise a member that raised its term while it was cut off could neither win (the others
-    /// are in lease) nor follow (it ignores the leader). This one disturbance frees it (etcd PR #5468).
+    /// Sends our term to the leader of a lower term. Otherwise a member that incremented its term during a partition could
+    /// neither win (the others hold a lease) nor follow (it ignores the leader). Forcing one election lets it rejoin (etcd PR
+    /// #5468).
     ///
-    /// A leader that is no longer a member always gets this reply (§5.1): its successor sends it nothing.
+    /// A leader that is no longer a member always gets this response (§5.1), because its successor never contacts it.
     pub(crate) fn on_late_leader(&mut self, leader: NodeId, theirs: u64) {
         let is_member = self.members.is_voter(leader) || self.members.all().learners.contains(&leader);
         if self.config.frees_stuck_candidates() || !is_member {
@@ -76,9 +77,9 @@ impl Raft {
         }
     }
 
-    /// Says that the log holds everything up to `upto`, as soon as that is on disk.
+    /// Acknowledges the log up to `upto` once it is durable.
     pub(crate) fn answer_append(&mut self, leader: NodeId, upto: u64) {
-        // Who forgot what it promised confirms only what is committed without it.
+        // An abstaining member acknowledges only entries that were committed without it.
         let upto = if self.abstains() { upto.min(self.committed) } else { upto };
         let until = if self.config.is_bent(Mutant::AppendAnsweredBeforeSync) { Ticket(0) } else { self.disk.synced_by(upto) };
         self.send_at(self.term, leader, Body::Appended { upto }, until.max(self.disk.promised_by()));
@@ -92,23 +93,23 @@ impl Raft {
     }
 }
 
-/// Whether entries are a run without gaps that may follow `previous` in the log of a leader of `term`.
+/// Checks that `entries` are contiguous and can follow `previous` in the log of a leader of `term`.
 pub(crate) fn check_run(previous: Position, entries: &[Entry], term: u64) -> Result<(), &'static str> {
     if (previous.index == 0) != (previous.epoch == 0) {
-        return Err("an append after a position that cannot be");
+        return Err("append has an invalid previous position");
     }
     let mut before = previous;
     for entry in entries {
         if before.index.checked_add(1) != Some(entry.position.index) {
-            return Err("an append with gaps");
+            return Err("append has non-contiguous entries");
         }
         if entry.position.epoch < before.epoch || entry.position.epoch > term {
-            return Err("an append whose terms cannot be");
+            return Err("append has invalid entry terms");
         }
         before = entry.position;
     }
     if before.epoch > term || before.index == u64::MAX {
-        return Err("an append from nowhere");
+        return Err("append has an out-of-range term or index");
     }
     Ok(())
 }

@@ -10,40 +10,39 @@ use consensus::Entry;
 #[derive(Clone, Debug)]
 pub(crate) struct EntryCache {
     entries: VecDeque<Entry>,
-    /// Index of the first entry kept, or of the next one to come.
+    /// Index of the first cached entry, or of the next entry if the cache is empty.
     first: u64,
     bytes: usize,
 }
 
-/// What an entry weighs: its data, and about what it takes to hold it.
+/// Approximate memory used by an entry.
 fn weight(entry: &Entry) -> usize {
     entry.data.len() + size_of::<Entry>()
 }
 
 impl EntryCache {
-    /// Holds nothing of a log that ends at `last`.
+    /// Creates an empty cache for a log that ends at `last`.
     pub(crate) fn new(last: u64) -> EntryCache {
         EntryCache { entries: VecDeque::new(), first: last + 1, bytes: 0 }
     }
 
-    /// Index of the first entry kept; one after the log's last if none is.
+    /// Index of the first cached entry; equal to `end()` if the cache is empty.
     pub(crate) fn first(&self) -> u64 {
         self.first
     }
 
-    /// One after the log's last entry.
+    /// The log's last index plus one.
     pub(crate) fn end(&self) -> u64 {
         self.first + self.entries.len() as u64
     }
 
-    /// Adds the entry after the log's last.
     pub(crate) fn push(&mut self, entry: Entry) {
-        assert_eq!(entry.position.index, self.end(), "an entry does not follow what is kept");
+        assert_eq!(entry.position.index, self.end(), "cached entries must be contiguous");
         self.bytes += weight(&entry);
         self.entries.push_back(entry);
     }
 
-    /// Drops the entries after `index`, as the log did.
+    /// Drops the entries after `index`.
     pub(crate) fn truncate(&mut self, index: u64) {
         while self.end() > index + 1 {
             match self.entries.pop_back() {
@@ -53,22 +52,23 @@ impl EntryCache {
         }
     }
 
-    /// Drops the entries up to `index`, which the log no longer holds.
+    /// Drops the entries up to and including `index`.
     pub(crate) fn cut(&mut self, index: u64) {
         while self.first <= index && self.pop() {}
     }
 
-    /// Drops old entries until `bytes_max` is kept; none after `settled`, which nobody else may hold yet.
+    /// Evicts the oldest entries until at most `bytes_max` remain. Entries after `evictable_upto` stay, as they may exist nowhere
+    /// else.
     pub(crate) fn shrink(&mut self, bytes_max: usize, settled: u64) {
         while self.bytes > bytes_max && self.first <= settled && self.pop() {}
     }
 
-    /// The entries from `first` to `last`, cut short after `budget` bytes of data but never before the first. `None` if `first` is
-    /// not kept.
+    /// Returns entries `first..=last`, limited to `budget` payload bytes but including at least the first. Returns `None` if
+    /// `first` has been evicted.
     pub(crate) fn run(&self, first: u64, last: u64, budget: usize) -> Option<Vec<Entry>> {
         let skip = usize::try_from(first.checked_sub(self.first)?).ok()?;
         let mut left = budget;
-        // They are counted first, so that the run takes one allocation.
+        // Count first, to allocate only once.
         let (kept, mut count) = (self.entries.range(skip.min(self.entries.len())..), 0);
         for entry in kept.clone() {
             if entry.position.index > last || (count > 0 && entry.data.len() > left) {
@@ -121,7 +121,7 @@ mod tests {
         #[test]
         fn it_holds_the_end_of_the_log(changes in prop::collection::vec(change(), 0..80), budget in 0_usize..500) {
             let mut cache = EntryCache::new(0);
-            // The whole log, and the first index that may be missing from memory.
+            // The full log, as a reference model.
             let mut log: Vec<Entry> = Vec::new();
             for change in changes {
                 match change {
@@ -139,7 +139,7 @@ mod tests {
                     Change::Shrink(bytes_max, settled) => {
                         let first = cache.first();
                         cache.shrink(bytes_max, settled);
-                        prop_assert!(cache.first() == first || cache.first() <= settled + 1, "an unsettled entry was dropped");
+                        prop_assert!(cache.first() == first || cache.first() <= settled + 1, "evicted an entry that is not evictable");
                         prop_assert!(cache.bytes <= bytes_max || cache.first() > settled);
                     }
                 }
@@ -153,10 +153,10 @@ mod tests {
                     };
                     prop_assert_eq!(&run[..], &log[first as usize - 1..][..run.len()]);
                     let bytes: usize = run.iter().map(|entry| entry.data.len()).sum();
-                    prop_assert!(bytes <= budget.max(run[0].data.len()), "a run over its budget");
+                    prop_assert!(bytes <= budget.max(run[0].data.len()), "slice exceeds its budget");
                     let next = log.get(first as usize - 1 + run.len());
                     let left = budget.saturating_sub(bytes);
-                    prop_assert!(next.is_none_or(|next| next.data.len() > left), "a run stopped early");
+                    prop_assert!(next.is_none_or(|next| next.data.len() > left), "slice ends early");
                 }
             }
         }

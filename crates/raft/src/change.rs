@@ -1,22 +1,24 @@
 //! Membership changes (Raft thesis §4; etcd's raft.go and confchange).
 //!
 //! ```text
-//!   Reconfigure ──▶ an entry like any other ──▶ committed by the old members ──▶ applied ──▶ reconfigure(): the new ones count
+//!   Reconfigure ──▶ log entry ──▶ committed by the old voters ──▶ applied ──▶ reconfigure(): the change takes effect
 //! ```
 //!
-//! The paper lets a configuration count from the moment when it is in the log. etcd lets it count once it is applied, and so does this crate, because
-//! members of both make one cluster. Then members may decide by configurations that are several changes apart, and of those not every two share a
-//! quorum. Three rules ensure that all members that can decide anything are at most one change apart:
+//! In the paper, a configuration takes effect when it is appended. In etcd it takes effect when it is applied, and this crate
+//! does the same to support mixed clusters. Members can then use configurations that are several changes apart, whose quorums
+//! need not intersect. Three rules keep all members that can win an election or commit entries within one change of each other:
 //!
-//! 1. *One at a time.* A leader takes a change once it has applied the one before it, and everything that it found in its log when it was
-//!    elected, its own first entry included (the bug that Ongaro reported in 2015; etcd: pendingConfIndex). So of two changes in a log the
-//!    first is committed.
-//! 2. *A member that holds the second change knows that the first is committed.* The leader knew it, and says it with every append. The follower
-//!    writes it down in the very write that holds the second, so a crash leaves both or neither: see `Disk::carries`.
+//! 1. *One change at a time.* A leader accepts a change only after applying the previous one and all entries up to its own first
+//!    entry (the bug that Ongaro reported in 2015; etcd: pendingConfIndex). So if a log contains two changes, the first is
+//!    committed.
+//! 2. *A member that has the second change knows that the first is committed.* Every append carries the leader's commit index.
+//!    The follower persists it in the same write as the second change, so a crash leaves both or neither: see
+//!    `PersistTracker::persistable_commit`.
 //! 3. *A member applies every change that it knows to be committed before it campaigns* (etcd: hasUnappliedConfChanges).
 //!
-//! So a candidate with a configuration that is two changes old does not hold the second of them. But that one is on a quorum of the members after the
-//! first, and each quorum of those before has a member in it. This member refuses its vote (§5.4.1).
+//! A candidate whose configuration is two changes old therefore lacks the second change. That entry is stored on a quorum of the
+//! intermediate configuration, which intersects every quorum of the candidate's. The member in the intersection rejects the vote
+//! (§5.4.1).
 
 use crate::members::Members;
 use crate::mutant::Mutant;
@@ -31,36 +33,35 @@ use consensus::{DropReason, Dropped, Entry, EntryKind, FetchRecipient, Instant, 
 /// The log indexes of membership changes, from the applied index on.
 #[derive(Clone, Debug)]
 pub(crate) struct ConfChangeIndexes {
-    /// Whether an entry up to here is a change nobody has said: it was in the log when the process started.
+    /// Entries up to this index were recovered from disk, so their kind is unknown.
     untold: u64,
-    /// The indexes of later ones that are.
+    /// Indexes of the membership changes appended since startup.
     known: Vec<u64>,
 }
 
 impl ConfChangeIndexes {
-    /// Of a log that ends at `last`.
+    /// Creates the tracker for a log that ends at `last`.
     pub(crate) fn new(last: u64) -> ConfChangeIndexes {
         ConfChangeIndexes { untold: last, known: Vec::new() }
     }
 
-    /// The log is cut off after `after`, and goes on with these.
+    /// Records that the log was truncated after `after` and extended with `entries`.
     pub(crate) fn on_append(&mut self, after: u64, entries: &[Entry]) {
         self.untold = self.untold.min(after);
         self.known.retain(|&index| index <= after);
         self.known.extend(entries.iter().filter(|entry| is_change(entry)).map(|entry| entry.position.index));
     }
 
-    /// The state machine holds everything up to here.
     pub(crate) fn on_applied(&mut self, applied: u64) {
         self.known.retain(|&index| index > applied);
     }
 
-    /// Whether there is, or may be, one after `after` and up to `upto`.
+    /// Whether `(after, upto]` may contain a membership change.
     pub(crate) fn may_be_within(&self, after: u64, upto: u64) -> bool {
         after < upto.min(self.untold) || self.are_within(after, upto)
     }
 
-    /// Whether one is known to be there.
+    /// Whether `(after, upto]` is known to contain a membership change.
     pub(crate) fn are_within(&self, after: u64, upto: u64) -> bool {
         self.known.iter().any(|&index| after < index && index <= upto)
     }
@@ -71,13 +72,13 @@ fn is_change(entry: &Entry) -> bool {
 }
 
 impl Raft {
-    /// An operator wants other members. The change goes into the log, unless an earlier one may be on its way.
+    /// Appends a membership change, unless an earlier one may still be pending.
     pub(crate) fn on_change_wanted(&mut self, change: Bytes) {
         if let Some(reason) = self.refuses_proposals() {
             return self.decline(Dropped::Reconfiguration, reason);
         }
         if self.members.joint().is_some_and(|joint| joint.leave().is_some()) {
-            // That comes first, and by itself.
+            // The automatic exit from the joint configuration must happen first.
             return self.decline(Dropped::Reconfiguration, DropReason::Busy);
         }
         let open = self.open_change().filter(|_| !self.config.is_bent(Mutant::TakesSecondChange));
@@ -90,16 +91,16 @@ impl Raft {
         self.decline(Dropped::Reconfiguration, DropReason::Busy);
     }
 
-    /// The entry that this leader has to apply before it takes a change: see rule 1 above.
+    /// The index that this leader must apply before it accepts a change (rule 1).
     fn open_change(&self) -> Option<u64> {
         let entry = self.role.leading()?.change_at;
         (self.applied < entry).then_some(entry)
     }
 
-    /// Two configurations end by themselves, if they are meant to: the leader of the moment proposes that (etcd: AutoLeave).
+    /// Proposes leaving the joint configuration if it is set to end automatically (etcd: AutoLeave).
     pub(crate) fn leave_joint(&mut self) {
         let Some(leave) = self.members.joint().and_then(|joint| joint.leave()).cloned() else { return };
-        // In this step the log may have changed already. There will be another.
+        // A step can append only once. If it already has, a later step retries.
         if self.refuses_proposals().is_none() && self.open_change().is_none() && !self.disk.has_append() {
             self.append_change(leave);
         }
@@ -113,20 +114,21 @@ impl Raft {
         }
     }
 
-    /// How many of these entries a follower may take, if its log is cut off before the entry at `known`. A write that cuts cannot say that any
-    /// of its own entries are committed (see `Disk::carries`), so there is none with two changes. The leader sends the rest again.
+    /// The number of `entries` that a follower may accept when the first `known` are already in its log. A truncating write
+    /// cannot mark its own entries as committed (see `PersistTracker::persistable_commit`), so it must not contain two changes.
+    /// The leader resends the rest.
     pub(crate) fn takes_of(&self, entries: &[Entry], known: usize) -> usize {
         let cuts = entries.get(known).is_some_and(|first| first.position.index <= self.history.last().index);
         let second = entries.iter().enumerate().skip(known).filter(|(_, entry)| is_change(entry)).nth(1);
         second.filter(|_| cuts).map_or(entries.len(), |(at, _)| at)
     }
 
-    /// Whether this member knows of a committed change that it has not applied: it may not stand yet (rule 3 above).
+    /// Whether a committed change may still be unapplied, which prevents campaigning (rule 3).
     pub(crate) fn awaits_change(&self) -> bool {
         self.changes.may_be_within(self.applied, self.committed) && !self.config.is_bent(Mutant::StandsBeforeChange)
     }
 
-    /// It is time to stand, but a change has to be applied first. It stands the moment that this is done, unless there is a leader by then.
+    /// Defers a campaign until the pending change is applied. The campaign is dropped if a leader emerges first.
     pub(crate) fn put_off(&mut self, why: CampaignReason, transfer: bool) {
         let (committed, applied) = (self.committed, self.applied);
         self.explain(Decision::DidNotStand(Ineligibility::ChangeNotApplied { committed, applied }));
@@ -139,29 +141,29 @@ impl Raft {
         }
     }
 
-    /// Something was applied: perhaps what kept this member from standing.
+    /// Starts the deferred campaign once no committed change is left to apply.
     pub(crate) fn stand_after_change(&mut self) {
         if self.awaits_change() {
             return;
         }
         let Some(following) = self.role.following_mut() else { return };
         let Some(DeferredCandidacy { why, transfer, until }) = following.put_off.take() else { return };
-        // A wish to hand over that has grown old is void, and so is a reason that a leader has refuted.
+        // Drop the campaign if it has expired or the leader's status no longer justifies it.
         let stands = if transfer { following.leader.is_some() } else { following.leader.is_none() };
         if stands && self.now < until && self.is_promotable() && self.is_fit() {
             if transfer { self.stand_for_real(why, true) } else { self.stand(why) }
         }
     }
 
-    /// The same as [`Consensus::reconfigure`](consensus::Consensus::reconfigure), for a change that puts two configurations into force at once.
-    /// `reconfigure` ends that.
+    /// Like [`Consensus::reconfigure`](consensus::Consensus::reconfigure), for a change that enters a joint configuration. A
+    /// later `reconfigure` leaves it.
     ///
     /// ```
     /// use bytes::Bytes;
     /// use consensus::{Configuration, Consensus, Entry, EntryKind, Input, Instant, NodeId, Output, Position};
     /// use raft::{Config, Joint, Raft, Recovered};
     ///
-    /// // Member 1 is alone, leads, and is to be replaced by 2, 3 and 4.
+    /// // Replace the sole voter, member 1, with members 2, 3 and 4.
     /// let alone = Configuration::of([NodeId(1)]);
     /// let others = Configuration::of([NodeId(2), NodeId(3), NodeId(4)]);
     /// let mut raft = Raft::new(Config::new(NodeId(1)), Recovered { configuration: alone, ..Recovered::default() }, 1, Instant::ZERO);
@@ -190,7 +192,7 @@ impl Raft {
     ///         inputs.push(Input::Reconfigure { change: Bytes::from("replace") });
     ///     }
     /// }
-    /// // The leader has proposed "end". That needs 1 and a majority of the others, who do not answer here.
+    /// // The leader has proposed "end". Committing it needs 1 and a majority of the new voters, which never respond here.
     /// assert_eq!(proposed, ["", "replace"]);
     /// assert!(raft.joint().is_some() && raft.last() == Position::new(1, 3));
     /// ```
@@ -198,15 +200,15 @@ impl Raft {
         self.change_members(now, Members::Two(Box::new(joint)), out);
     }
 
-    /// Tells a member that two configurations are in force where its state machine stands. To be called right after [`Raft::new`], and right
-    /// after the step with [`Input::Installed`](consensus::Input::Installed), if that is so: a snapshot and [`Recovered`](crate::Recovered) have
-    /// room for one configuration, which is [`Joint::members`].
+    /// Restores the joint configuration that is active at the applied position, if there is one. Call it immediately after
+    /// [`Raft::new`] or after the step with [`Input::Installed`](consensus::Input::Installed): snapshots and
+    /// [`Recovered`](crate::Recovered) store only a single configuration, [`Joint::members`].
     ///
     /// # Panics
     ///
-    /// If the member was told of another configuration.
+    /// If `joint.members()` differs from the member's current configuration.
     pub fn resume_joint(&mut self, joint: Joint) {
-        assert_eq!(joint.members(), self.configuration(), "this member stands elsewhere");
+        assert_eq!(joint.members(), self.configuration(), "joint configuration does not match the current membership");
         self.members = Members::Two(Box::new(joint));
         self.follow_as_member();
         self.restart_election_timer();
@@ -232,7 +234,7 @@ impl Raft {
         }
     }
 
-    /// A change was applied: these are the members now.
+    /// Switches to the membership that results from an applied change.
     fn on_members(&mut self, members: Members) {
         let before = core::mem::replace(&mut self.members, members);
         let configuration = self.configuration().clone();
@@ -243,7 +245,7 @@ impl Raft {
         self.explain(Decision::MembersChanged { configuration, old });
         match &self.role {
             Role::Leader(_) => self.lead_members(&before),
-            // Whom it asked is no longer who decides.
+            // The votes were requested from the old voters.
             Role::PreCandidate(_) | Role::Candidate(_) => self.become_follower(None),
             Role::Follower(_) | Role::Learner(_) => {
                 let leader = self.leader();
@@ -251,7 +253,7 @@ impl Raft {
                 let leaves = |leader| before.is_voter(leader) && !self.members.is_voter(leader);
                 let leader_leaves = leader.is_some_and(leaves);
                 if gone {
-                    // Nobody speaks to it from now on.
+                    // A removed member receives no more messages.
                     self.become_follower(None);
                 }
                 self.follow_as_member();
@@ -271,12 +273,13 @@ impl Raft {
         if let Some(leading) = self.role.leading_mut() {
             leading.progress.remove(&gone);
             leading.rounds.forget(gone);
-            // A follower's answers still leave: a leader that is gone needs them to hand over.
+            // Only a leader drops withheld messages: a removed leader needs its followers' responses to transfer leadership.
             self.disk.forget(gone);
         }
     }
 
-    /// The timer of who may stand now begins, that of who may not ends. Whom it follows, and since when it heard of it, stays.
+    /// Updates the follower or learner role, and starts or stops the election timer, to match the membership. Keeps the leader
+    /// and its last contact time.
     fn follow_as_member(&mut self) {
         let promotable = self.is_promotable();
         let Some(mut following) = self.role.following().cloned() else { return };
@@ -286,8 +289,8 @@ impl Raft {
         self.role = if self.is_learner() { Role::Learner(following) } else { Role::Follower(following) };
     }
 
-    /// Called when this member's leader leaves the cluster. The leader tells another member to campaign, but a member that has stopped listening to
-    /// it misses that message. It need not wait for a whole timeout.
+    /// Shortens the election timer when the leader leaves the cluster. The leader sends `TimeoutNow`, but members that already
+    /// ignore it would miss that message and wait a full timeout.
     fn await_next_leader(&mut self) {
         let heartbeat = self.config.heartbeat_interval;
         let soon = self.now + self.chance.between(heartbeat * 2, heartbeat * 4);
@@ -302,7 +305,7 @@ impl Raft {
         }
     }
 
-    /// This leader's followers are others now, and so is who decides.
+    /// Updates the leader's state after a membership change.
     fn lead_members(&mut self, before: &Members) {
         let (id, now, last) = (self.id(), self.now, self.history.last().index);
         let members: Vec<NodeId> = self.configuration().members().filter(|&member| member != id).collect();
@@ -310,30 +313,30 @@ impl Raft {
         for &member in &members {
             let progress = leading.progress.get_or_insert_with(member, || Progress::new(last));
             if !before.is_voter(member) {
-                // It had no time to be heard yet (etcd: RecentActive of a new member).
+                // Give a new voter time to respond (etcd: RecentActive of a new member).
                 progress.counts_from(now);
             }
         }
         let target = leading.transfer.map(|transfer| transfer.to);
         if target.is_some_and(|target| !self.members.is_voter(target)) {
-            self.end_transfer(DropReason::BadTarget, "it is no voter any more");
+            self.end_transfer(DropReason::BadTarget, "the target is no longer a voter");
         }
         for member in members.into_iter().filter(|&member| !before.all().contains(member)) {
             self.replicate(member, true);
         }
-        // What was missing for a quorum may not be missing any more.
+        // The existing acknowledgements may form a quorum of the new configuration.
         self.advance_commit();
         self.close_round();
         if !self.members.is_voter(id) {
-            // Who has everything learns by this that it is committed.
+            // Send the commit index to the followers that are up to date.
             self.send_heartbeats();
         }
         self.check_quorum();
         self.leave();
     }
 
-    /// A leader that is no voter any more leads only until another does (thesis §4.2.2). It tries one after the other: some may not know yet that
-    /// they can do without its vote, and learn that from nobody else.
+    /// Transfers leadership if this leader is no longer a voter (thesis §4.2.2). It keeps leading while it tries successive
+    /// targets, because some may not know yet that its vote is no longer needed, and can only learn that from it.
     pub(crate) fn leave(&mut self) {
         let id = self.id();
         let Some(leading) = self.role.leading().filter(|leading| leading.transfer.is_none() && !self.members.is_voter(id)) else {
@@ -371,11 +374,11 @@ mod tests {
     fn changes_are_known_by_their_place() {
         let mut changes = ConfChangeIndexes::new(3);
         changes.on_append(3, &entries(4, ".c.c"));
-        assert!(changes.may_be_within(2, 3), "nobody has said what was in the log before");
-        assert!(!changes.may_be_within(3, 4) && changes.may_be_within(3, 5), "of what came later everything is known");
+        assert!(changes.may_be_within(2, 3), "recovered entries may be changes");
+        assert!(!changes.may_be_within(3, 4) && changes.may_be_within(3, 5), "appended entries are tracked exactly");
         assert!(!changes.may_be_within(5, 6) && changes.may_be_within(5, 7));
         changes.on_append(5, &entries(6, "c"));
-        assert!(changes.may_be_within(5, 6) && !changes.may_be_within(6, 9), "the rest was cut off");
+        assert!(changes.may_be_within(5, 6) && !changes.may_be_within(6, 9), "the suffix was truncated");
         changes.on_applied(5);
         assert_eq!(changes.known, [6]);
         changes.on_append(1, &entries(2, "."));

@@ -5,11 +5,11 @@ use crate::mutant::Mutant;
 use alloc::vec::Vec;
 use consensus::{Configuration, Entry, Fetch, FetchRecipient, NodeId, Output, Position};
 
-/// Of entries that no follower lacks, at most so many bytes stay in memory. They are for the followers of a later term.
+/// Maximum cached bytes of entries that all followers already have. They are kept for followers in a later term.
 const SPARE_BYTES: usize = 1 << 20;
 
 impl Raft {
-    /// Counts what a quorum holds. This leader counts itself only with what is synced here.
+    /// Advances the commit index to the quorum's match index. The leader counts only the synced part of its own log.
     pub(crate) fn advance_commit(&mut self) {
         let id = self.id();
         let own =
@@ -27,7 +27,7 @@ impl Raft {
         if held <= self.committed {
             return;
         }
-        // Only an entry of the own term is committed by counting; those before it are then committed with it (§5.4.2, figure 8).
+        // Only entries of the current term are committed by counting replicas; earlier ones commit with them (§5.4.2, figure 8).
         if self.history.term_at(held) != Some(self.term) && !self.config.is_bent(Mutant::CommitOldTermByCounting) {
             return;
         }
@@ -42,25 +42,25 @@ impl Raft {
         }
     }
 
-    /// Everything up to `index` is committed.
     pub(crate) fn commit_to(&mut self, index: u64) {
         if index <= self.committed {
             return;
         }
-        assert!(index <= self.history.last().index, "committed {index}, which is not in the log");
+        assert!(index <= self.history.last().index, "commit index {index} is beyond the end of the log");
         self.committed = index;
         if let Some(leading) = self.role.leading_mut() {
             leading.uncommitted.on_committed(index);
         }
     }
 
-    /// Whether there is something to apply, and nothing on its way that leads to it.
+    /// Whether entries are ready to apply and no apply, fetch or snapshot installation is in flight.
     pub(crate) fn has_to_apply(&self) -> bool {
         let busy = self.applying.is_some() || self.installing.is_some() || self.fetches.contains_key(&FetchRecipient::Machine);
         !busy && self.applied < self.committed.min(self.disk.synced())
     }
 
-    /// Hands the state machine its next entries: committed, and synced here, so that it never holds what this member could forget.
+    /// Passes the next entries to the state machine. They must be committed and synced locally, so that the state machine never
+    /// gets ahead of the durable log.
     pub(crate) fn advance_apply(&mut self) {
         let upto = self.committed.min(self.disk.synced());
         if self.applying.is_some() || self.installing.is_some() || self.applied >= upto {
@@ -73,13 +73,12 @@ impl Raft {
         }
     }
 
-    /// The state machine holds everything up to `position`.
     pub(crate) fn on_applied(&mut self, position: Position) {
         if position.index <= self.applied {
             // A snapshot was installed meanwhile.
             return;
         }
-        assert!(self.applying.is_some_and(|upto| position.index <= upto), "applied {position}, which was not asked for");
+        assert!(self.applying.is_some_and(|upto| position.index <= upto), "applied {position} without a matching Output::Apply");
         self.applied = position.index;
         self.applying = self.applying.filter(|&upto| upto > position.index);
         self.changes.on_applied(position.index);
@@ -87,10 +86,10 @@ impl Raft {
         self.stand_after_change();
     }
 
-    /// Entries were read from the log on disk.
+    /// Handles entries read from the log on disk.
     pub(crate) fn on_fetched(&mut self, reader: FetchRecipient, entries: Vec<Entry>) {
         let Some(fetch) = self.fetches.remove(&reader) else { return };
-        // The log may have changed since: only what it still holds, from where it was asked for, counts.
+        // The log may have changed during the fetch. Use only the prefix that still matches.
         let fits = |(offset, entry): &(usize, Entry)| {
             entry.position.index == fetch.first + *offset as u64 && self.history.holds(entry.position)
         };
@@ -108,7 +107,7 @@ impl Raft {
         }
     }
 
-    /// Asks for old entries, unless this reader's last question is open.
+    /// Requests entries from disk, unless `reader` already has a fetch in flight.
     pub(crate) fn fetch(&mut self, reader: FetchRecipient, first: u64, last: u64, budget: usize) {
         if self.fetches.contains_key(&reader) {
             return;
@@ -118,7 +117,7 @@ impl Raft {
         self.out.push(Output::Fetch(fetch));
     }
 
-    /// Drops old entries that take too much memory, if this member is sure to find them on disk and has no use for them.
+    /// Evicts applied and synced entries while the cache is over its limits.
     pub(crate) fn shrink_cache(&mut self) {
         let settled = self.applied.min(self.disk.synced());
         self.cache.shrink(self.config.cache_bytes_max, settled);

@@ -1,27 +1,30 @@
 //! Shares the commit index among members that cannot elect a leader.
 //!
-//! Members count from the moment when a change is applied. So some may still need the votes of those that others can do without:
+//! A membership change takes effect when it is applied, so members can disagree on whose votes are needed:
 //!
 //! ```text
-//!   1, 2, 3; the leader 2 is removed and crashes     2: no voter, the longest log     1, 3: wait for a majority of three
-//!   1 asks ──▶ 3: yes     2: no, its log is longer   and 2 never stands: nobody leads, though all are there
+//!   voters 1, 2, 3; leader 2 is removed and crashes
+//!   2:     a non-voter with the longest log, so it rejects votes and never campaigns
+//!   1, 3:  have not applied the removal, and still wait for a majority of three
+//!   no leader is elected, although all members are up
 //! ```
 //!
-//! Had 1 known that the change is committed, it would not have needed 2. Normally only a leader announces what is committed. Here a member also
-//! announces it when it answers a candidate or gets a rejection, if there has been no leader for long or the candidate asks a non-voter. A committed
-//! entry stays committed on every member, so the sender and the time do not matter: any member that holds the same entry may trust the message.
+//! If 1 knew that the change is committed, it would not need 2. Normally only the leader announces the commit index. Here a
+//! member also does so when it responds to a candidate or receives a rejection, provided that it is a non-voter or has had no
+//! leader for a long time. Commitment is permanent, so any member that has the same entry can trust the message, regardless of
+//! its sender or age.
 //!
-//! etcd's messages have no such word. It travels as the refusal of an append after entry 0, beside the terms: nobody ever refuses that, and etcd's
-//! own members make nothing of it (MsgAppResp; `Progress.MaybeDecrTo` calls it stale).
+//! etcd has no such message. It is encoded as an append rejection at index 0 with term 0, which cannot otherwise occur and which
+//! etcd members ignore (MsgAppResp; `Progress.MaybeDecrTo` treats it as stale).
 
 use crate::{Body, Decision, Message, Raft};
 use consensus::{Consensus as _, NodeId, Position};
 
-/// So many election timeouts without a leader are long: elections that go well take fewer.
+/// Time without a leader, in election timeouts, after which the commit index is shared. Normal elections finish sooner.
 const TIMEOUTS: u32 = 4;
 
 impl Raft {
-    /// Tells another what is committed, if the election seems to need that.
+    /// Sends the commit position to `to` if the election appears to be stuck.
     pub(crate) fn tell_committed(&mut self, to: NodeId) {
         let long = self.now.since(self.led_at) > self.config.election_timeout * TIMEOUTS;
         let committed = self.committed();
@@ -30,7 +33,7 @@ impl Raft {
         }
     }
 
-    /// Handles a peer's message that this entry is committed.
+    /// Handles a peer's report that `entry` is committed.
     pub(crate) fn on_told_committed(&mut self, from: NodeId, entry: Position) {
         if entry.index <= self.committed || !self.history.holds(entry) || self.installing.is_some() || self.leader().is_some() {
             return;
@@ -38,7 +41,7 @@ impl Raft {
         self.explain(Decision::HeardOfCommit { from, entry });
         self.commit_to(entry.index);
         if self.role.following().is_none() && self.awaits_change() {
-            // Whom it asks may not be who decides.
+            // The campaign may be using an outdated set of voters.
             self.put_off(crate::CampaignReason::Undecided, false);
         }
     }

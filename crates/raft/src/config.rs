@@ -9,55 +9,55 @@ use core::time::Duration;
 pub struct Config {
     /// The id of this member.
     pub id: NodeId,
-    /// How often a leader sends heartbeats. etcd: 100 ms.
+    /// Interval between the leader's heartbeats. etcd: 100 ms.
     pub heartbeat_interval: Duration,
-    /// The base of the election timer. A follower that hears nothing from a leader stands for election after a random time between 1.35 and
-    /// 1.75 times this (§5.2). etcd: 1000 ms.
+    /// Base of the election timer. A follower without leader contact campaigns after a random 1.35 to 1.75 times this duration
+    /// (§5.2). etcd: 1000 ms.
     pub election_timeout: Duration,
-    /// For tests only: a fixed election timer in place of the random one, to choose who stands first. Otherwise `None`: members with equal
-    /// timers split the vote again and again.
+    /// For tests only: replaces the randomized election timer, to control which member campaigns first. Leave it `None`
+    /// otherwise, because equal timers repeatedly split the vote.
     pub election_timer: Option<Duration>,
-    /// Before an election, ask a quorum whether it could be won (Pre-Vote, thesis §9.6). On in etcd.
+    /// Enables Pre-Vote: a member checks that it could win before it starts an election (thesis §9.6). Enabled in etcd.
     pub pre_vote: bool,
-    /// A leader steps down when it has heard from no quorum for an election timeout (Check Quorum). On in etcd.
+    /// Enables Check Quorum: a leader steps down after an election timeout without contact with a quorum. Enabled in etcd.
     pub check_quorum: bool,
-    /// A voter that has heard from a leader within the election timeout votes for nobody else (thesis §4.2.3). On in etcd, as a part of
+    /// A voter grants no votes within an election timeout of its last leader contact (thesis §4.2.3). Enabled in etcd as part of
     /// Check Quorum.
     pub vote_lease: bool,
-    /// A follower stands for election at once when the driver reports that the leader's process is gone
-    /// ([`LinkLoss::Refused`](consensus::LinkLoss::Refused)). Needs `pre_vote`. Has no effect with `lease_reads`.
+    /// A follower campaigns immediately when the driver reports that the leader's process has exited
+    /// ([`LinkLoss::Refused`](consensus::LinkLoss::Refused)). Requires `pre_vote`. Has no effect with `lease_reads`.
     pub early_election: bool,
-    /// Cluster-wide: a leader answers reads without asking a quorum, for as long as its lease lasts. This is correct only if no clock drifts
-    /// by more than `clock_drift_per_mille`.
+    /// Cluster-wide: a leader serves reads without a quorum round trip while its lease is valid. This is correct only if no clock
+    /// drifts by more than `clock_drift_per_mille`.
     pub lease_reads: bool,
-    /// Cluster-wide: how much faster or slower than true time a clock may run, in thousandths. A larger value makes the read lease shorter.
+    /// Cluster-wide: maximum clock drift in either direction, in thousandths. A larger value shortens the read lease.
     pub clock_drift_per_mille: u32,
-    /// Set this when the member's disk has lost or damaged data that was synced. The member may then have voted, or confirmed entries, and not
-    /// know it. So it counts in no quorum until its disk holds everything up to a commit index that a leader confirmed after this start.
+    /// Set this if synced data was lost or corrupted, so that the member may have forgotten votes or acknowledged entries. It
+    /// then stays out of all quorums until its log is durable up to a commit index that a leader confirmed after this start.
     pub abstains: bool,
-    /// The most bytes of entries in one message; a larger entry travels alone. etcd: 1 MiB.
+    /// Maximum entry bytes per message. A larger entry is sent alone. etcd: 1 MiB.
     pub message_bytes_max: usize,
-    /// The most appends on their way to one follower that it has not answered. etcd: 512.
+    /// Maximum number of unacknowledged appends per follower. etcd: 512.
     pub inflight_messages_max: usize,
-    /// The most bytes of entries on their way to one follower that it has not answered.
+    /// Maximum unacknowledged entry bytes per follower.
     pub inflight_bytes_max: usize,
-    /// The most bytes of entries kept in memory for followers. Older entries are read from the disk with `Output::Fetch`. The default equals
-    /// `inflight_bytes_max`, so a follower that keeps up is served from memory. Of entries that no follower lacks, 1 MiB stays after each write.
-    /// (etcd keeps at least 5000 entries, of any size.)
+    /// Maximum entry bytes cached for followers. Older entries are read from disk with `Output::Fetch`. The default equals
+    /// `inflight_bytes_max`, so a follower that keeps up is served from memory. Entries that all followers have are trimmed to 1
+    /// MiB after each write. (etcd keeps at least 5000 entries, of any size.)
     pub cache_bytes_max: usize,
-    /// How long the log after a snapshot is kept once the snapshot was delivered, so that its receiver can catch up. etcd: 30 s.
+    /// Time to retain the log after delivering a snapshot, so that the receiver can catch up. etcd: 30 s.
     pub catching_up: Duration,
-    /// The most bytes of proposals that are not committed yet. At this limit `next()` is `None`.
+    /// Maximum bytes of uncommitted proposals. At this limit `next()` is `None`.
     pub uncommitted_bytes_max: usize,
-    /// The most bytes of entries in one `Output::Apply`; a larger entry comes alone.
+    /// Maximum entry bytes per `Output::Apply`. A larger entry is applied alone.
     pub apply_bytes_max: usize,
-    /// The mistake to make, for the proof of the prover.
+    /// The bug to inject for mutation testing.
     #[cfg(feature = "mutants")]
     pub mutant: Option<crate::Mutant>,
 }
 
 impl Config {
-    /// etcd's settings, for member `id`.
+    /// Returns etcd's default settings for member `id`.
     pub fn new(id: NodeId) -> Config {
         Config {
             id,
@@ -87,9 +87,9 @@ impl Config {
 /// The state that a member recovers from its disk at startup. All of it must be synced. The default, with a configuration, is a new member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Recovered {
-    /// The promise that was persisted last.
+    /// The last persisted hard state.
     pub promise: Promise,
-    /// The position just before the log's first entry: [`Position::ZERO`], or where the log was cut.
+    /// The position just before the log's first entry: [`Position::ZERO`], or the last compacted entry.
     pub base: Position,
     /// The terms of the entries after `base`, as runs of entries with the same term: (index of the run's first entry, term). Both numbers
     /// ascend. A log of terms 1, 1, 1, 3 is `[(1, 1), (4, 3)]`.
@@ -98,7 +98,7 @@ pub struct Recovered {
     pub last: u64,
     /// The last entry that the state machine has applied and still holds after the restart. Never before `base`.
     pub applied: Position,
-    /// The configuration in force at `applied`. If there are two, [`Joint::members`](crate::Joint::members), and
-    /// [`Raft::resume_joint`](crate::Raft::resume_joint) comes next.
+    /// The configuration as of `applied`. For a joint configuration, pass [`Joint::members`](crate::Joint::members) and then call
+    /// [`Raft::resume_joint`](crate::Raft::resume_joint).
     pub configuration: Configuration,
 }

@@ -5,55 +5,55 @@ use consensus::{Configuration, NodeId, Position};
 use core::fmt;
 use core::time::Duration;
 
-/// A decision of a member, with its reason. `Display` makes a sentence of it, for logs and for people.
+/// A member's decision and its reason. `Display` formats it as a log message.
 ///
-/// "This member" is the one whose `Raft` emitted the decision with `Output::Explain`.
+/// "This member" is the one that emitted the decision with `Output::Explain`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decision {
-    /// This member stood for election: it asked the others for pre-votes, or for votes.
+    /// This member started a campaign by requesting pre-votes or votes.
     Stood {
         /// Pre-votes or votes.
         ballot: VoteKind,
         /// The term in which this member would lead.
         term: u64,
-        /// Why it stood.
+        /// The reason for campaigning.
         why: CampaignReason,
     },
-    /// It was time to stand for election, but this member must not.
+    /// A campaign was due, but this member is ineligible.
     DidNotStand(Ineligibility),
-    /// This member let another pre-candidate go first, so that the two do not split the vote.
+    /// This member withdrew in favor of another pre-candidate, to avoid a split vote.
     StoodBack {
         /// The other pre-candidate.
         before: NodeId,
-        /// The last entry of the other's log.
+        /// The last entry of that pre-candidate's log.
         theirs: Position,
         /// The last entry of this member's log.
         mine: Position,
-        /// True: the other asked before this member stood at all, and may win. False: the other has the better log, or an equal log and the
-        /// greater id.
+        /// If true, that pre-candidate campaigned first and can win. If false, it has a more up-to-date log, or an equal log and
+        /// a higher id.
         asked_first: bool,
     },
-    /// This member won the election and leads.
+    /// This member won the election.
     Won {
-        /// The term that it leads.
+        /// The term of the election.
         term: u64,
-        /// How many members voted for it, itself included.
+        /// The number of votes received, including its own.
         votes: usize,
         /// The number of voters.
         of: usize,
     },
-    /// So many voters said no that this member can no longer win.
+    /// This member received too many rejections to win.
     Lost {
         /// Pre-votes or votes.
         ballot: VoteKind,
         /// The term in which this member would have led.
         term: u64,
-        /// How many voters said no.
+        /// The number of rejections.
         against: usize,
         /// The number of voters.
         of: usize,
     },
-    /// This member gave a candidate its pre-vote or its vote.
+    /// This member granted a pre-vote or a vote.
     Voted {
         /// The candidate.
         candidate: NodeId,
@@ -62,7 +62,7 @@ pub enum Decision {
         /// The term in which the candidate would lead.
         term: u64,
     },
-    /// This member did not give a candidate its pre-vote or its vote. It answered no, or nothing.
+    /// This member rejected or ignored a pre-vote or vote request.
     RefusedVote {
         /// The candidate.
         candidate: NodeId,
@@ -70,71 +70,71 @@ pub enum Decision {
         ballot: VoteKind,
         /// The term in which the candidate would lead.
         term: u64,
-        /// Why.
+        /// The reason for the rejection.
         because: Refusal,
     },
-    /// This member heard from a leader within the election timeout, so it does not answer a request for a pre-vote yet. It will when that lease
-    /// ends, or when the leader's address refuses connections.
+    /// This member deferred a pre-vote request because of leader contact within the election timeout. It responds when that lease
+    /// expires or the leader's address refuses connections.
     KeptWaiting {
-        /// The candidate that waits for the answer.
+        /// The waiting candidate.
         candidate: NodeId,
-        /// The leader that was heard.
+        /// The leader that holds the lease.
         leader: NodeId,
-        /// How much longer the lease lasts if nothing more is heard from the leader.
+        /// The remaining lease time, unless the leader renews it.
         left: Duration,
     },
-    /// This member took over a higher term from another member's message.
+    /// This member adopted a higher term from a peer's message.
     AdoptedTerm {
         /// The new term.
         term: u64,
         /// The sender of the message.
         from: NodeId,
     },
-    /// This member stopped leading.
+    /// This member stepped down as leader.
     SteppedDown {
         /// The term that it led.
         term: u64,
-        /// Why.
+        /// The reason for stepping down.
         because: StepDownReason,
     },
-    /// This member leads, but another member would do better, so it tries to hand leadership over.
+    /// This leader is trying to transfer leadership to a more suitable member.
     HandsOver {
-        /// Why.
+        /// The reason for the transfer.
         because: StepDownReason,
     },
-    /// This member's process was paused: its timer had ended well before this step. It waits for the others' next heartbeat before it judges
-    /// them.
+    /// This member detected from an overdue timer that its process was paused. It waits for the next heartbeat before it treats
+    /// peers as failed.
     WasAway {
-        /// How long ago the timer had ended.
+        /// The time by which the timer was overdue.
         lasted: Duration,
     },
-    /// This member told the leader of an older term its own, higher term. This frees a candidate that could neither win nor follow (etcd PR
+    /// This member sent its higher term to a stale leader. This unblocks a candidate that could neither win nor follow (etcd PR
     /// #5468).
     ToldOfTerm {
-        /// The leader of the older term.
+        /// The stale leader.
         leader: NodeId,
-        /// The term that it leads.
+        /// The stale leader's term.
         theirs: u64,
         /// This member's term.
         mine: u64,
     },
-    /// This member refused an append: its log does not hold the entry that the new ones are to follow.
+    /// This member rejected an append because its log lacks the preceding entry.
     RefusedAppend {
         /// The leader that sent the append.
         leader: NodeId,
         /// The entry just before the new ones, in the leader's log.
         previous: Position,
-        /// The last entry up to which the two logs may still agree.
+        /// The last entry at which the two logs may match.
         hint: Position,
     },
-    /// This member ignored a message that no correct member sends.
+    /// This member ignored an invalid message.
     Nonsense {
         /// The sender.
         from: NodeId,
-        /// What is wrong with the message.
+        /// A description of the problem.
         what: &'static str,
     },
-    /// This member refused an append that would replace a committed entry.
+    /// This member rejected an append that would overwrite a committed entry.
     ContradictsCommitted {
         /// The sender.
         from: NodeId,
@@ -143,23 +143,23 @@ pub enum Decision {
         /// This member's commit index.
         committed: u64,
     },
-    /// A follower no longer has entries that it had confirmed to this leader. The leader sends its log anew.
+    /// A follower lost entries that it had acknowledged. This leader resends them.
     FollowerLostEntries {
         /// The follower.
         follower: NodeId,
-        /// The last index that the follower had confirmed.
+        /// The last index that the follower had acknowledged.
         matched: u64,
     },
-    /// This leader sends a snapshot to a follower, because the follower needs entries that the log no longer holds.
+    /// This leader is sending a snapshot to a follower that needs compacted entries.
     SendsSnapshot {
         /// The follower.
         to: NodeId,
         /// The index of the first entry that the follower needs.
         needs: u64,
-        /// The log begins after this index.
+        /// The last compacted index.
         base: u64,
     },
-    /// This member refused a snapshot that arrived.
+    /// This member rejected a received snapshot.
     RefusedSnapshot {
         /// The sender.
         from: NodeId,
@@ -168,53 +168,53 @@ pub enum Decision {
         /// This member's commit index.
         committed: u64,
     },
-    /// This leader begins to hand leadership to another member.
+    /// This leader started a leadership transfer.
     Transfers {
-        /// The member that is to lead.
+        /// The transfer target.
         to: NodeId,
-        /// The last index that this member has confirmed.
+        /// The target's match index.
         matched: u64,
         /// The last index of the leader's log.
         last: u64,
     },
-    /// This leader did not hand leadership over.
+    /// A leadership transfer was rejected or aborted.
     TransferEnded {
-        /// The member that was to lead.
+        /// The transfer target.
         to: NodeId,
-        /// Why not.
+        /// The reason for the failure.
         because: &'static str,
     },
-    /// This member votes again. Its disk had lost votes or entries, and now holds everything that a leader confirmed as committed.
+    /// This member resumed voting after data loss: it has persisted all entries that a leader confirmed as committed.
     VotesAgain {
         /// This member's commit index.
         committed: u64,
     },
-    /// A change of the members was applied. From now on these count.
+    /// A membership change was applied and has taken effect.
     MembersChanged {
-        /// Who they are.
+        /// The new membership.
         configuration: Configuration,
-        /// The old voters, of whom a quorum is still needed as well. None, unless several members change at once.
+        /// The outgoing voters of a joint configuration, whose quorum is also required. Otherwise empty.
         old: BTreeSet<NodeId>,
     },
-    /// Another member that does not lead told this one what is committed, because nobody could be elected.
+    /// A non-leader shared its commit position because no leader could be elected.
     HeardOfCommit {
-        /// The other member.
+        /// The sender.
         from: NodeId,
-        /// The last committed entry, as far as the other knows.
+        /// The last entry that the sender knows to be committed.
         entry: Position,
     },
-    /// This leader takes no change of the members yet. An earlier one may be on its way.
+    /// This leader rejected a membership change because an earlier one may be pending.
     ChangeWaits {
-        /// It takes one once this entry is applied.
+        /// The index that must be applied before a change is accepted.
         entry: u64,
         /// This member's applied index.
         applied: u64,
     },
-    /// This member does not lead, and dropped a message that only a leader can handle.
+    /// This member dropped a message that only the leader can handle.
     NotLeader {
         /// The sender.
         from: NodeId,
-        /// What the message asked for.
+        /// The kind of request.
         what: &'static str,
     },
 }
@@ -222,96 +222,96 @@ pub enum Decision {
 /// The two rounds of an election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum VoteKind {
-    /// The pre-vote: "could I win?" It changes no term and no vote (thesis §9.6).
+    /// The pre-vote, which tests whether the member could win without changing any term or vote (thesis §9.6).
     Pre,
     /// The vote (§5.2).
     Real,
 }
 
-/// Why a member stood for election.
+/// The reason for a campaign.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CampaignReason {
-    /// It heard nothing from its leader.
+    /// The member lost contact with its leader.
     Silence {
         /// The leader.
         leader: NodeId,
-        /// For how long.
+        /// Time since the last contact.
         lasted: Duration,
     },
-    /// It knew of no leader.
+    /// No leader was known.
     NoLeader {
-        /// For how long.
+        /// Time without a leader.
         lasted: Duration,
     },
-    /// Its last election ended without a winner.
+    /// The previous election ended without a winner.
     Undecided,
-    /// The leader's address refuses connections: its process is gone.
+    /// The leader's address refuses connections, so its process has exited.
     LinkRefused {
         /// The leader.
         leader: NodeId,
     },
-    /// It won the pre-vote.
+    /// The member won the pre-vote.
     PreVoteWon {
-        /// How many members said yes, itself included.
+        /// The number of pre-votes received, including its own.
         votes: usize,
         /// The number of voters.
         of: usize,
     },
-    /// The leader told it to stand (thesis §3.10).
+    /// The leader is transferring leadership to the member (thesis §3.10).
     Transfer {
         /// The leader.
         leader: NodeId,
     },
-    /// It is the only voter.
+    /// The member is the only voter.
     Alone,
 }
 
-/// Why a member must not stand for election.
+/// The reason why a member cannot campaign.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ineligibility {
-    /// It is not a voter in its own configuration.
+    /// The member is not a voter in its own configuration.
     NotAVoter,
-    /// Its disk does not answer, so even its own vote would not become durable.
+    /// The disk is stalled, so the member could not persist its own vote.
     DiskStuck {
-        /// How long the oldest write has been open.
+        /// Age of the oldest pending write.
         lasted: Duration,
     },
-    /// It is installing a snapshot.
+    /// A snapshot is being installed.
     Installing,
-    /// It knows that a change of the members is committed, or may be, and has not applied it yet. It stands once it has.
+    /// A committed membership change may still be unapplied. The campaign starts once it is applied.
     ChangeNotApplied {
-        /// Its commit index.
+        /// The commit index.
         committed: u64,
-        /// Its applied index.
+        /// The applied index.
         applied: u64,
     },
 }
 
-/// Why a member refused its vote or pre-vote.
+/// The reason for rejecting a vote or pre-vote request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// It heard from a leader within the election timeout (thesis §4.2.3).
+    /// The voter had leader contact within the election timeout (thesis §4.2.3).
     Lease {
         /// The leader.
         leader: NodeId,
-        /// How much longer the lease lasts if nothing more is heard from the leader.
+        /// The remaining lease time, unless the leader renews it.
         left: Duration,
     },
-    /// It leads.
+    /// The voter is the leader.
     Leads,
-    /// It has restarted and may have promised a leader a lease before. With lease reads it waits an election timeout before it votes.
+    /// The voter may have granted a lease before it restarted. With lease reads, it waits an election timeout before voting.
     PromisedBefore {
-        /// The rest of that time.
+        /// The remaining wait.
         left: Duration,
     },
-    /// The candidate's log is behind its own (§5.4.1).
+    /// The candidate's log is behind the voter's (§5.4.1).
     LogBehind {
         /// The last entry of the candidate's log.
         theirs: Position,
-        /// The last entry of its own log.
+        /// The last entry of the voter's log.
         mine: Position,
     },
-    /// It voted for another candidate in this term.
+    /// The voter already voted for another candidate in this term.
     AlreadyVoted {
         /// The other candidate.
         candidate: NodeId,
@@ -321,41 +321,42 @@ pub enum Refusal {
         /// The leader.
         leader: NodeId,
     },
-    /// The candidate's term is lower than its own.
+    /// The candidate's term is stale.
     LowerTerm {
-        /// Its own term.
+        /// The voter's term.
         mine: u64,
     },
-    /// It stands itself, with an equal log and the greater id.
+    /// The voter is also campaigning, with an equal log and a higher id.
     StandsItself,
-    /// Its disk may have lost votes, and no leader has confirmed a commit index to it yet.
+    /// The voter's disk may have lost votes, and no leader has confirmed a commit index to it yet.
     Abstains,
 }
 
-/// Why a leader stopped leading.
+/// The reason why a leader stepped down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StepDownReason {
-    /// It heard from no quorum for longer than an election timeout.
+    /// The leader had no contact with a quorum for more than an election timeout.
     QuorumLost {
-        /// How many voters it heard from, itself included.
+        /// The number of recently active voters, including the leader.
         heard: usize,
         /// The number of voters.
         of: usize,
-        /// For how long.
+        /// Time since the last contact with a quorum.
         lasted: Duration,
     },
-    /// A write to its own log has been open for longer than an election timeout, and a quorum of the others has synced the same entries.
+    /// A local log write has been pending for more than an election timeout, while a quorum of followers has synced the same
+    /// entries.
     DiskStuck {
-        /// For how long.
+        /// Age of the pending write.
         lasted: Duration,
     },
-    /// It is no voter any more.
+    /// The leader is no longer a voter.
     NotAVoter,
-    /// It learned of a higher term.
+    /// The leader discovered a higher term.
     HigherTerm {
         /// The higher term.
         term: u64,
-        /// The member that has it.
+        /// The member that reported it.
         from: NodeId,
     },
 }
@@ -363,73 +364,74 @@ pub enum StepDownReason {
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Decision::Stood { ballot: VoteKind::Pre, term, why } => write!(f, "stood for pre-vote of term {term}: {why}"),
-            Decision::Stood { ballot: VoteKind::Real, term, why } => write!(f, "stood for election in term {term}: {why}"),
-            Decision::DidNotStand(unfit) => write!(f, "did not stand: {unfit}"),
-            Decision::StoodBack { before, asked_first: true, .. } => write!(f, "stood back for {before}, which asked first"),
+            Decision::Stood { ballot: VoteKind::Pre, term, why } => write!(f, "started a pre-vote for term {term}: {why}"),
+            Decision::Stood { ballot: VoteKind::Real, term, why } => write!(f, "started an election in term {term}: {why}"),
+            Decision::DidNotStand(unfit) => write!(f, "cannot campaign: {unfit}"),
+            Decision::StoodBack { before, asked_first: true, .. } => write!(f, "withdrew in favor of {before}, which campaigned first"),
             Decision::StoodBack { before, theirs, mine, asked_first: false } => {
-                write!(f, "stood back for {before}: its log ends {theirs}, mine {mine}")?;
-                if theirs == mine { f.write_str(", and its id is greater") } else { Ok(()) }
+                write!(f, "withdrew in favor of {before}: its log ends at {theirs}, the local log at {mine}")?;
+                if theirs == mine { f.write_str(", and its id is higher") } else { Ok(()) }
             }
             Decision::Won { term, votes, of } => write!(f, "won the election of term {term}: {votes} of {of} votes"),
             Decision::Lost { ballot, term, against, of } => {
-                write!(f, "lost the {ballot} of term {term}: {against} of {of} said no")
+                write!(f, "lost the {ballot} of term {term}: {against} of {of} voters rejected it")
             }
-            Decision::Voted { candidate, ballot: VoteKind::Pre, term } => write!(f, "would vote for {candidate} in term {term}"),
+            Decision::Voted { candidate, ballot: VoteKind::Pre, term } => write!(f, "granted a pre-vote to {candidate} for term {term}"),
             Decision::Voted { candidate, ballot: VoteKind::Real, term } => write!(f, "voted for {candidate} in term {term}"),
             Decision::RefusedVote { candidate, ballot, term, because } => {
-                write!(f, "refused {candidate} the {ballot} of term {term}: {because}")
+                write!(f, "rejected the {ballot} request of {candidate} for term {term}: {because}")
             }
             Decision::KeptWaiting { candidate, leader, left } => {
-                write!(f, "keeps {candidate} waiting: lease of {leader} has {} left", ShownDuration(*left))
+                write!(f, "deferred the request of {candidate}: lease of {leader} has {} left", ShownDuration(*left))
             }
-            Decision::HandsOver { because } => write!(f, "hands over to a better one: {because}"),
+            Decision::HandsOver { because } => write!(f, "transferring leadership: {because}"),
             Decision::WasAway { lasted } => {
-                write!(f, "stood still for {} or more: waits for the others' next heartbeat", ShownDuration(*lasted))
+                write!(f, "paused for at least {}: waiting for the next heartbeat", ShownDuration(*lasted))
             }
             Decision::AdoptedTerm { term, from } => write!(f, "adopted term {term} from {from}"),
             Decision::SteppedDown { term, because } => write!(f, "stepped down in term {term}: {because}"),
             Decision::ToldOfTerm { leader, theirs, mine } => {
-                write!(f, "told {leader}, who leads term {theirs}, of term {mine}")
+                write!(f, "reported term {mine} to {leader}, the stale leader of term {theirs}")
             }
             Decision::RefusedAppend { leader, previous, hint } => {
-                write!(f, "refused an append of {leader}: has no {previous}, may agree up to {hint}")
+                write!(f, "rejected an append from {leader}: no entry {previous}; the logs may match up to {hint}")
             }
-            Decision::Nonsense { from, what } => write!(f, "ignored a message of {from}: {what}"),
+            Decision::Nonsense { from, what } => write!(f, "ignored a message from {from}: {what}"),
             Decision::ContradictsCommitted { from, entry, committed } => {
-                write!(f, "refused an append of {from}: its entry {entry} contradicts what is committed (up to {committed})")
+                write!(f, "rejected an append from {from}: entry {entry} conflicts with the committed log (commit index \
+                     {committed})")
             }
             Decision::FollowerLostEntries { follower, matched } => {
-                write!(f, "{follower} lost entries that it had confirmed up to {matched}: its log is sent anew")
+                write!(f, "{follower} lost entries that it had acknowledged up to index {matched}: resending the log")
             }
             Decision::SendsSnapshot { to, needs, base } => {
-                write!(f, "sends {to} a snapshot: it needs entry {needs}, the log begins after {base}")
+                write!(f, "sending a snapshot to {to}, which needs entry {needs}: the log is compacted up to index {base}")
             }
             Decision::RefusedSnapshot { from, index, committed } => {
-                write!(f, "refused a snapshot of {from} up to {index}: {committed} is committed here")
+                write!(f, "rejected a snapshot from {from} at index {index}: the local commit index is {committed}")
             }
             Decision::Transfers { to, matched, last } => {
-                write!(f, "hands leadership to {to}, which has {matched} of {last}")
+                write!(f, "transferring leadership to {to} (match index {matched}, last index {last})")
             }
-            Decision::TransferEnded { to, because } => write!(f, "did not hand leadership to {to}: {because}"),
+            Decision::TransferEnded { to, because } => write!(f, "did not transfer leadership to {to}: {because}"),
             Decision::VotesAgain { committed } => {
-                write!(f, "votes again: all that is committed, up to {committed}, is on its disk")
+                write!(f, "resumed voting: the log is durable up to commit index {committed}")
             }
             Decision::MembersChanged { configuration, old } => {
                 write!(f, "voters are now {}", MemberList(&configuration.voters))?;
                 if !old.is_empty() {
-                    write!(f, ", and for the time being {} as well", MemberList(old))?;
+                    write!(f, ", in joint consensus with {}", MemberList(old))?;
                 }
                 if configuration.learners.iter().any(|learner| !old.contains(learner)) {
                     write!(f, "; learners are {}", MemberList(&configuration.learners.difference(old).copied().collect()))?;
                 }
                 Ok(())
             }
-            Decision::HeardOfCommit { from, entry } => write!(f, "heard from {from} that {entry} is committed"),
+            Decision::HeardOfCommit { from, entry } => write!(f, "learned from {from} that entry {entry} is committed"),
             Decision::ChangeWaits { entry, applied } => {
-                write!(f, "takes no change of the members before entry {entry} is applied: {applied} is")
+                write!(f, "rejecting membership changes until entry {entry} is applied (applied index {applied})")
             }
-            Decision::NotLeader { from, what } => write!(f, "dropped a {what} of {from}: does not lead"),
+            Decision::NotLeader { from, what } => write!(f, "dropped a {what} request from {from}: not the leader"),
         }
     }
 }
@@ -449,10 +451,10 @@ impl fmt::Display for CampaignReason {
             CampaignReason::Silence { leader, lasted } => write!(f, "no heartbeat from {leader} for {}", ShownDuration(*lasted)),
             CampaignReason::NoLeader { lasted } => write!(f, "no leader for {}", ShownDuration(*lasted)),
             CampaignReason::Undecided => f.write_str("the last election had no result"),
-            CampaignReason::LinkRefused { leader } => write!(f, "its link to {leader} was refused"),
-            CampaignReason::PreVoteWon { votes, of } => write!(f, "{votes} of {of} would vote for it"),
-            CampaignReason::Transfer { leader } => write!(f, "{leader} hands leadership over"),
-            CampaignReason::Alone => f.write_str("it is the only voter"),
+            CampaignReason::LinkRefused { leader } => write!(f, "connection to {leader} refused"),
+            CampaignReason::PreVoteWon { votes, of } => write!(f, "received {votes} of {of} pre-votes"),
+            CampaignReason::Transfer { leader } => write!(f, "{leader} is transferring leadership"),
+            CampaignReason::Alone => f.write_str("this member is the only voter"),
         }
     }
 }
@@ -460,13 +462,13 @@ impl fmt::Display for CampaignReason {
 impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Ineligibility::NotAVoter => f.write_str("it is no voter"),
-            Ineligibility::DiskStuck { lasted } => write!(f, "its log write has been open for {}", ShownDuration(*lasted)),
+            Ineligibility::NotAVoter => f.write_str("not a voter"),
+            Ineligibility::DiskStuck { lasted } => write!(f, "WAL write pending for {}", ShownDuration(*lasted)),
             Ineligibility::Installing => f.write_str("a snapshot is being installed"),
             Ineligibility::ChangeNotApplied { committed, applied } => {
                 write!(
                     f,
-                    "the members may have changed between entry {applied}, which is applied, and {committed}, which is committed"
+                    "a membership change may be pending between applied index {applied} and commit index {committed}"
                 )
             }
         }
@@ -477,14 +479,14 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Refusal::Lease { leader, left } => write!(f, "lease of {leader} has {} left", ShownDuration(*left)),
-            Refusal::Leads => f.write_str("it leads itself"),
-            Refusal::PromisedBefore { left } => write!(f, "a lease promised earlier may have {} left", ShownDuration(*left)),
-            Refusal::LogBehind { theirs, mine } => write!(f, "its log ends {theirs}, mine {mine}"),
-            Refusal::AlreadyVoted { candidate } => write!(f, "voted for {candidate} already"),
-            Refusal::LeaderKnown { leader } => write!(f, "{leader} leads this term"),
-            Refusal::LowerTerm { mine } => write!(f, "my term is {mine}"),
-            Refusal::Abstains => f.write_str("its disk lost what it promised, and no leader has brought it up to date yet"),
-            Refusal::StandsItself => f.write_str("stands itself, with an equal log and a greater id"),
+            Refusal::Leads => f.write_str("this member is the leader"),
+            Refusal::PromisedBefore { left } => write!(f, "a previously granted lease may have {} left", ShownDuration(*left)),
+            Refusal::LogBehind { theirs, mine } => write!(f, "the candidate's log ends at {theirs}, the local log at {mine}"),
+            Refusal::AlreadyVoted { candidate } => write!(f, "already voted for {candidate}"),
+            Refusal::LeaderKnown { leader } => write!(f, "{leader} is the leader of this term"),
+            Refusal::LowerTerm { mine } => write!(f, "the current term is {mine}"),
+            Refusal::Abstains => f.write_str("this member lost synced data and has not caught up with a leader yet"),
+            Refusal::StandsItself => f.write_str("this member is also campaigning, with an equal log and a higher id"),
         }
     }
 }
@@ -493,10 +495,10 @@ impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StepDownReason::QuorumLost { heard, of, lasted } => {
-                write!(f, "heard from {heard} of {of} for {}", ShownDuration(*lasted))
+                write!(f, "only {heard} of {of} voters active in the last {}", ShownDuration(*lasted))
             }
-            StepDownReason::DiskStuck { lasted } => write!(f, "its log write has been open for {}", ShownDuration(*lasted)),
-            StepDownReason::NotAVoter => f.write_str("it is no voter any more"),
+            StepDownReason::DiskStuck { lasted } => write!(f, "WAL write pending for {}", ShownDuration(*lasted)),
+            StepDownReason::NotAVoter => f.write_str("no longer a voter"),
             StepDownReason::HigherTerm { term, from } => write!(f, "{from} has term {term}"),
         }
     }
@@ -538,23 +540,23 @@ mod tests {
             term: 5,
             why: CampaignReason::Silence { leader: NodeId(3), lasted: Duration::from_millis(1_249) },
         };
-        assert_eq!(stood.to_string(), "stood for pre-vote of term 5: no heartbeat from 3 for 1.2 s");
+        assert_eq!(stood.to_string(), "started a pre-vote for term 5: no heartbeat from 3 for 1.2 s");
         let refused = Decision::RefusedVote {
             candidate: NodeId(2),
             ballot: VoteKind::Real,
             term: 6,
             because: Refusal::LogBehind { theirs: Position::new(4, 17), mine: Position::new(5, 3) },
         };
-        assert_eq!(refused.to_string(), "refused 2 the vote of term 6: its log ends (4, 17), mine (5, 3)");
+        assert_eq!(refused.to_string(), "rejected the vote request of 2 for term 6: the candidate's log ends at (4, 17), the local log at (5, 3)");
         let down = Decision::SteppedDown {
             term: 5,
             because: StepDownReason::QuorumLost { heard: 1, of: 3, lasted: Duration::from_millis(1_000) },
         };
-        assert_eq!(down.to_string(), "stepped down in term 5: heard from 1 of 3 for 1.0 s");
+        assert_eq!(down.to_string(), "stepped down in term 5: only 1 of 3 voters active in the last 1.0 s");
         let voters = |ids: [u64; 2]| Configuration::of(ids.map(NodeId));
         let learners = [NodeId(1), NodeId(9)].into();
         let configuration = Configuration { learners, ..voters([2, 3]) };
         let changed = Decision::MembersChanged { configuration, old: voters([1, 2]).voters };
-        assert_eq!(changed.to_string(), "voters are now 2, 3, and for the time being 1, 2 as well; learners are 9");
+        assert_eq!(changed.to_string(), "voters are now 2, 3, in joint consensus with 1, 2; learners are 9");
     }
 }

@@ -1,16 +1,16 @@
 //! Tracks pending disk writes and the messages that wait for them.
 //!
-//! Votes, answers to appends, and whatever is said in a term that is not yet on disk leave only after the sync that they depend on
-//! (Raft thesis §3.8). So a driver may carry out every output at once: the waiting happens here.
+//! Votes, append acknowledgements and all messages of a term that is not yet durable are withheld until the fsync that they
+//! depend on (Raft thesis §3.8). This lets the driver execute every output immediately.
 //!
 //! ```text
 //!   step ── Persist(7) ──▶ disk        withheld: (7, Vote to 2), (7, Appended to 2)
 //!   step ── Persist(8) ──▶ disk        withheld: (7, ..), (7, ..), (8, Appended to 2)
-//!   Persisted(7) ──▶ synced grows, Vote and Appended leave
+//!   Persisted(7) ──▶ synced advances, Vote and Appended are sent
 //! ```
 //!
-//! A truncation voids older tickets for the positions that it cuts: when entry 12 of term 1 is being written, cut and written anew
-//! as entry 12 of term 2, then the first write's confirmation says nothing about the second's entry.
+//! A truncation invalidates earlier tickets for the truncated positions. If entry 12 of term 1 is replaced by entry 12 of term 2
+//! while its write is in flight, the completion of that write does not make the new entry durable.
 
 use crate::{Body, Message};
 use alloc::collections::{BTreeMap, VecDeque};
@@ -28,26 +28,26 @@ pub(crate) struct PersistTracker {
     open: VecDeque<PendingWrite>,
     usual: Duration,
     withheld: Vec<MessageAwaitingSync>,
-    /// The log is synced up to here.
+    /// Last durable log index.
     synced: u64,
-    /// What this step wants persisted.
+    /// Changes to persist at the end of the current step.
     promise_changed: bool,
     append: Option<Append>,
-    /// This step's write cuts the log off after this entry first.
+    /// The index after which the current step's write truncates the log.
     cuts_after: Option<u64>,
-    /// Makes the current term and vote durable.
+    /// The write that makes the current term and vote durable.
     promised_by: Ticket,
     /// The commit index that was last written.
     committed: u64,
 }
 
-/// The oldest write of entries that is still open.
+/// The oldest pending write that contains entries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OldestAppend {
     pub(crate) since: Instant,
-    /// The log will be synced up to here.
+    /// Last index of the write.
     pub(crate) upto: u64,
-    /// Since when a quorum of the others has it.
+    /// Time at which a quorum of followers had acknowledged these entries.
     pub(crate) elsewhere: Option<Instant>,
 }
 
@@ -57,7 +57,7 @@ struct PendingWrite {
     since: Instant,
     elsewhere: Option<Instant>,
     forgiven: bool,
-    /// The log will be synced up to here, unless a truncation voided it.
+    /// Last index that the write makes durable, excluding entries truncated since.
     upto: Option<u64>,
 }
 
@@ -69,10 +69,10 @@ struct MessageAwaitingSync {
 }
 
 impl MessageAwaitingSync {
-    /// Whether a newer message to the same peer, free at `until`, says all that this one does.
+    /// Whether `newer`, a message to the same peer that is released at `until`, makes this message redundant.
     fn is_said_by(&self, until: Ticket, newer: &Message) -> bool {
         match (&self.message.body, &newer.body) {
-            // Answers to different writes each become free with their own.
+            // Acknowledgements of different writes are released separately.
             (Body::Appended { upto }, Body::Appended { upto: more }) => self.until == until && upto <= more,
             (Body::Vote { .. } | Body::PreVote { .. }, _) => self.message == *newer,
             (old, newer) => mem::discriminant(old) == mem::discriminant(newer),
@@ -97,42 +97,41 @@ impl PersistTracker {
         }
     }
 
-    /// The log is synced up to here.
+    /// Last durable log index.
     pub(crate) fn synced(&self) -> u64 {
         self.synced
     }
 
-    /// The oldest write of entries that is still open.
     pub(crate) fn oldest_append(&self) -> Option<OldestAppend> {
         let oldest = |open: &PendingWrite| Some(OldestAppend { since: open.since, upto: open.upto?, elsewhere: open.elsewhere });
         self.open.iter().find_map(oldest)
     }
 
-    /// A quorum of the others has the log up to here.
+    /// Records that a quorum of followers has acknowledged the log up to `upto`.
     pub(crate) fn on_elsewhere(&mut self, upto: u64, now: Instant) {
         for open in self.open.iter_mut().filter(|open| open.upto.is_some_and(|last| last <= upto)) {
             open.elsewhere.get_or_insert(now);
         }
     }
 
-    /// This member stood still, and could not hear that a write ended: each begins anew, but only once.
+    /// Restarts the timers of pending writes after a pause, during which completions could not be observed. Each is restarted at
+    /// most once.
     pub(crate) fn forgive(&mut self, now: Instant) {
         for open in self.open.iter_mut().filter(|open| !open.forgiven) {
             (open.since, open.forgiven) = (now, true);
         }
     }
 
-    /// How long writes have taken of late: the longest, which is forgotten by and by.
+    /// Recent write latency, as a decaying maximum.
     pub(crate) fn usual(&self) -> Duration {
         self.usual
     }
 
-    /// For how long the oldest write has been open.
     pub(crate) fn open_for(&self, now: Instant) -> Duration {
         self.open.front().map_or(Duration::ZERO, |open| now.since(open.since))
     }
 
-    /// The term or the vote changed: this step's Persist makes it durable.
+    /// Schedules a changed term or vote for this step's `Persist`.
     pub(crate) fn on_promise(&mut self, term: u64) {
         self.promise_changed = true;
         self.promised_by = self.next;
@@ -140,9 +139,9 @@ impl PersistTracker {
         self.withheld.retain(|withheld| withheld.message.term >= term);
     }
 
-    /// The log changed: this step's Persist makes that durable. `cut` says that entries were dropped first.
+    /// Schedules a log update for this step's `Persist`. `truncates` is true if it drops existing entries.
     pub(crate) fn on_append(&mut self, append: Append, cut: bool) {
-        assert!(self.append.is_none(), "a step changes the log once");
+        assert!(self.append.is_none(), "at most one append per step");
         let after = append.after.index;
         if cut {
             self.synced = self.synced.min(after);
@@ -155,7 +154,7 @@ impl PersistTracker {
         self.append = Some(append);
     }
 
-    /// A snapshot took the place of the log, durably.
+    /// Records that a snapshot has durably replaced the log.
     pub(crate) fn on_installed(&mut self, index: u64) {
         self.synced = index;
         self.committed = index;
@@ -170,12 +169,12 @@ impl PersistTracker {
         self.append.is_some()
     }
 
-    /// What makes the current term and vote durable.
+    /// The write that makes the current term and vote durable.
     pub(crate) fn promised_by(&self) -> Ticket {
         self.promised_by
     }
 
-    /// What makes the log durable up to `index`.
+    /// The write that makes the log durable up to `index`.
     pub(crate) fn synced_by(&self, index: u64) -> Ticket {
         if index <= self.synced {
             return Ticket(0);
@@ -184,31 +183,31 @@ impl PersistTracker {
         open.map_or(self.next, |open| open.ticket)
     }
 
-    /// Whether this ticket was confirmed.
     pub(crate) fn is_synced(&self, ticket: Ticket) -> bool {
         ticket <= self.confirmed
     }
 
-    /// Keeps a message until `until` is confirmed. However long the disk hangs, few messages wait: what a newer one says as well is
-    /// dropped.
+    /// Holds a message until the write `until` is durable. Superseded messages are dropped, so the queue stays small if the disk
+    /// stalls.
     pub(crate) fn withhold(&mut self, until: Ticket, to: NodeId, message: Message) {
         self.withheld.retain(|old| old.to != to || !old.is_said_by(until, &message));
         self.withheld.push(MessageAwaitingSync { until, to, message });
     }
 
-    /// The highest commit index that this step's write may record. Normally that is all of it, including the write's own entries: a member that holds
-    /// a membership change must know that the previous change is committed (see `change`). If the write truncates the log, only the part that stays
-    /// counts. Otherwise a write torn after the promise would leave old entries that look committed.
+    /// The highest commit index that this step's write may record. Normally this can include the write's own entries: a member
+    /// that has a membership change must know that the previous change is committed (see `change`). A truncating write is limited
+    /// to the retained prefix, or a write torn after the hard state would leave stale entries that appear committed.
     pub(crate) fn carries(&self, committed: u64) -> u64 {
         committed.min(self.cuts_after.unwrap_or(u64::MAX))
     }
 
-    /// This leader has nothing more to say to a member that is gone.
+    /// Drops the messages withheld for a removed member.
     pub(crate) fn forget(&mut self, gone: NodeId) {
         self.withheld.retain(|withheld| withheld.to != gone);
     }
 
-    /// What this step wants persisted, as one. The commit index rides along: it is a hint, not worth a sync of its own.
+    /// Combines this step's changes into one write. The commit index is only a hint, so it is piggybacked and never causes an
+    /// fsync.
     pub(crate) fn flush(&mut self, now: Instant, promise: Promise) -> Option<Persist> {
         if !self.promise_changed && self.append.is_none() {
             return None;
@@ -225,9 +224,9 @@ impl PersistTracker {
         Some(Persist { ticket, promise: changed.then_some(promise), append })
     }
 
-    /// Everything up to `ticket` is synced: the messages that waited for it, in the order in which they were withheld.
+    /// Marks the writes up to `ticket` as durable, and returns the released messages in their original order.
     pub(crate) fn on_persisted(&mut self, ticket: Ticket, now: Instant) -> Vec<(NodeId, Message)> {
-        assert!(ticket < self.next, "{ticket:?} was never given out");
+        assert!(ticket < self.next, "{ticket:?} was never issued");
         self.confirmed = self.confirmed.max(ticket);
         while let Some(open) = self.open.front() {
             if open.ticket > ticket {
@@ -244,7 +243,7 @@ impl PersistTracker {
         free
     }
 
-    /// Whether all that was to leave has left or waits for an open write.
+    /// Whether every withheld message is waiting for a pending write.
     pub(crate) fn is_consistent(&self) -> bool {
         self.confirmed < self.next
             && self.withheld.iter().all(|withheld| withheld.until > self.confirmed && withheld.until < self.next)
@@ -252,7 +251,7 @@ impl PersistTracker {
     }
 }
 
-/// Of several answers to appends that become free at once, the last says it all.
+/// Drops append acknowledgements that a later one in the same batch covers.
 fn drop_overtaken(free: &mut Vec<(NodeId, Message)>) {
     let mut said: BTreeMap<(NodeId, u64), u64> = BTreeMap::new();
     free.reverse();
@@ -292,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_rewritten_entry_is_synced_by_its_second_write_only() {
-        // Entry 12 of term 1 is being written, then cut, then written anew with term 2. The first write's end says nothing about it.
+        // Entry 12 is replaced while its first write is in flight. That write's completion must not acknowledge the new entry.
         let mut disk = PersistTracker::new(11, 0);
         disk.on_append(append(11, &[1]), false);
         let first = flush(&mut disk);
@@ -315,7 +314,7 @@ mod tests {
             tickets.push(flush(&mut disk));
             disk.withhold(disk.synced_by(index + 1), NodeId(2), appended(index + 1));
         }
-        assert_eq!(disk.on_persisted(tickets[1], Instant::ZERO), vec![(NodeId(2), appended(2))], "the last answer says it all");
+        assert_eq!(disk.on_persisted(tickets[1], Instant::ZERO), vec![(NodeId(2), appended(2))], "acknowledgements are coalesced");
         assert_eq!(disk.synced(), 2);
         assert_eq!(disk.on_persisted(tickets[2], Instant::ZERO), vec![(NodeId(2), appended(3))]);
     }
@@ -334,7 +333,7 @@ mod tests {
         disk.withhold(promise, NodeId(2), appended(0));
         disk.on_promise(3);
         let newer = flush(&mut disk);
-        assert_eq!(disk.on_persisted(newer, Instant::ZERO), vec![], "an older term's answers are of no use");
+        assert_eq!(disk.on_persisted(newer, Instant::ZERO), vec![], "responses of an older term are dropped");
     }
 
     #[test]
@@ -358,7 +357,7 @@ mod tests {
     fn the_commit_index_rides_along() {
         let mut disk = PersistTracker::new(5, 3);
         let promise = |committed| Promise { epoch: 1, committed, ..Promise::default() };
-        assert_eq!(disk.flush(Instant::ZERO, promise(4)), None, "not worth a sync of its own");
+        assert_eq!(disk.flush(Instant::ZERO, promise(4)), None, "the commit index alone causes no write");
         disk.on_append(append(5, &[1]), false);
         assert_eq!(disk.flush(Instant::ZERO, promise(4)).unwrap().promise, Some(promise(4)));
         disk.on_append(append(6, &[1]), false);

@@ -1,11 +1,11 @@
-//! Standing for election (Raft §5.2; Pre-Vote: thesis §9.6).
+//! Leader election (Raft §5.2; Pre-Vote: thesis §9.6).
 //!
 //! ```text
-//!              silence, refused link           quorum of pre-votes          quorum of votes
+//!           timeout, connection refused        quorum of pre-votes          quorum of votes
 //!   Follower ────────────────────────▶ PreCandidate ───────────▶ Candidate ────────────────▶ Leader
 //!      ▲                                    │                        │                         │
 //!      └────────────────────────────────────┴────────────────────────┴─────────────────────────┘
-//!                      a higher term, a leader of this term, defeat, a quorum lost
+//!                      higher term, leader discovered, election lost, quorum lost
 //! ```
 
 use crate::mutant::Mutant;
@@ -16,7 +16,7 @@ use alloc::collections::BTreeMap;
 use consensus::{DropReason, EntryKind, Instant, LinkLoss, NodeId, SmallMap, Ticket, VoteResult};
 
 impl Raft {
-    /// Looks at what time has brought about. Every step begins here, so that a process that was paused learns the truth first.
+    /// Handles expired timers. Runs at the start of every step, so that a paused process does not act on an outdated role.
     pub(crate) fn on_time(&mut self) {
         self.check_transfer();
         match &self.role {
@@ -51,7 +51,7 @@ impl Raft {
         }
     }
 
-    /// When `on_time` has something to do.
+    /// The next time at which `check_timers` has work to do.
     pub(crate) fn role_deadline(&self) -> Instant {
         let timeout = self.config.election_timeout;
         let tick = core::time::Duration::from_nanos(1);
@@ -64,7 +64,7 @@ impl Raft {
                     {
                         deadline = deadline.min((heard + timeout + tick).max(self.judges_from()));
                     }
-                    // The write that is the oldest since this step may have been open for long.
+                    // A write that has just become the oldest may already be overdue.
                     deadline = deadline.min((self.disk_deadline() + tick).max(self.now + tick));
                 }
                 leading.transfer.map_or(deadline, |transfer| deadline.min(transfer.until))
@@ -77,7 +77,7 @@ impl Raft {
         }
     }
 
-    /// The link to a peer is gone.
+    /// Starts an early election if `peer` is the leader and refuses connections.
     pub(crate) fn on_leader_link_lost(&mut self, peer: NodeId, how: LinkLoss) {
         if how != LinkLoss::Refused || !self.config.stands_early() {
             return;
@@ -86,7 +86,7 @@ impl Raft {
         if !leader_lost {
             return;
         }
-        // Nobody listens where the leader was: its process is gone, and nothing that it was promised binds any more.
+        // The leader's process has exited, so its lease no longer applies.
         let kept = self.take_kept();
         self.become_follower(None);
         let candidates = kept.into_iter().filter(|&(candidate, kept)| {
@@ -94,7 +94,7 @@ impl Raft {
         });
         let best = candidates.max_by_key(|&(candidate, kept)| (kept.last, candidate));
         if let Some((candidate, kept)) = best {
-            // Another noticed first and only needs our word.
+            // Another member noticed first and is waiting for our pre-vote.
             self.stand_back(candidate, kept.last, true, Some(CampaignReason::LinkRefused { leader: peer }));
             self.on_request(VoteRequest { candidate, term: kept.term, last: kept.last, ballot: VoteKind::Pre });
         } else if self.is_promotable() {
@@ -102,8 +102,7 @@ impl Raft {
         }
     }
 
-    /// A pre-candidate hears a better-ranked one that stood at the same moment: it lets that one go first, so that they do not
-    /// split the vote.
+    /// Withdraws in favor of a higher-ranked concurrent pre-candidate, to avoid a split vote.
     pub(crate) fn yield_to_better(&mut self, request: VoteRequest) {
         let VoteRequest { candidate, term, last, .. } = request;
         let better = (last, candidate) > (self.history.last(), self.id()) && self.members.is_voter(candidate);
@@ -113,7 +112,8 @@ impl Raft {
         }
     }
 
-    /// Whether this member asked for pre-votes less than a heartbeat ago, in a cluster where several may do so at once.
+    /// Whether this member started a pre-vote within the last heartbeat interval, and early elections make concurrent campaigns
+    /// likely.
     pub(crate) fn stood_lately(&self) -> bool {
         match &self.role {
             Role::PreCandidate(candidacy) => {
@@ -123,7 +123,7 @@ impl Raft {
         }
     }
 
-    /// The leader handed leadership to this member (thesis §3.10). No pre-vote: this is not a partition that heals.
+    /// Campaigns at the leader's request (thesis §3.10). Skips Pre-Vote, since this member is not recovering from a partition.
     pub(crate) fn on_timeout_now(&mut self, leader: NodeId) {
         match &self.role {
             Role::Follower(following) if following.leader == Some(leader) => {
@@ -135,11 +135,10 @@ impl Raft {
                     self.stand_for_real(CampaignReason::Transfer { leader }, true);
                 }
             }
-            _ => self.explain(Decision::Nonsense { from: leader, what: "told to stand, but not by the leader it follows" }),
+            _ => self.explain(Decision::Nonsense { from: leader, what: "TimeoutNow from a member that is not the current leader" }),
         }
     }
 
-    /// An answer to a request of this candidacy.
     pub(crate) fn on_answer(&mut self, from: NodeId, ballot: VoteKind, granted: bool) {
         if !granted {
             self.tell_committed(from);
@@ -147,17 +146,17 @@ impl Raft {
         let id = self.id();
         let answers = match (&mut self.role, ballot) {
             (Role::PreCandidate(candidacy), VoteKind::Pre) => &mut candidacy.answers,
-            // Nobody was asked before its own vote was on disk, so nobody can have answered.
+            // Requests are sent only after our own vote is durable, so an earlier response cannot be valid.
             (Role::Candidate(candidacy), VoteKind::Real) if candidacy.answers.contains_key(&id) => &mut candidacy.answers,
-            // A late answer to a role that was left.
+            // Stale response to an earlier campaign.
             _ => return,
         };
-        // The first answer counts: a member votes once.
+        // Only a voter's first response counts.
         answers.entry(from).or_insert(granted);
         self.count(ballot);
     }
 
-    /// This member's own vote counts once it is on disk.
+    /// Counts this candidate's own vote once it is durable.
     pub(crate) fn count_own_vote(&mut self) {
         let id = self.id();
         let bent = self.config.is_bent(Mutant::VoteBeforeSync);
@@ -168,7 +167,7 @@ impl Raft {
         }
     }
 
-    /// A link to a peer stands: what was asked before is lost.
+    /// Resends the pending request after `peer` connects, since the earlier one was lost.
     pub(crate) fn ask_again(&mut self, peer: NodeId) {
         if !self.members.is_voter(peer) {
             return;
@@ -180,17 +179,17 @@ impl Raft {
         }
     }
 
-    /// Enters `term`, which `from` told of, following nobody yet.
+    /// Becomes a follower, without a known leader, in a higher term reported by `from`.
     pub(crate) fn adopt_term(&mut self, term: u64, from: NodeId) {
-        assert!(term > self.term, "term went back: {term}");
+        assert!(term > self.term, "term {term} is not higher than the current term");
         if self.role.leading().is_some() {
             let because = StepDownReason::HigherTerm { term, from };
             self.explain(Decision::SteppedDown { term: self.term, because });
         } else {
             self.explain(Decision::AdoptedTerm { term, from });
         }
-        // A follower's timer runs on: only a leader's message or a vote that it gives starts it anew (§5.2). Otherwise a candidate that
-        // cannot win could keep those who can from standing, as long as its timers end before theirs.
+        // Keep a follower's timer running: only leader contact or a granted vote resets it (§5.2). Otherwise a candidate that
+        // cannot win but times out first could keep the others from ever campaigning.
         let running = self.role.following().map(|following| (following.heard, following.election_at));
         self.become_follower(None);
         if let (Some((heard, election_at)), Some(following)) = (running, self.role.following_mut()) {
@@ -199,7 +198,7 @@ impl Raft {
         self.enter_term(term, None);
     }
 
-    /// A member that leads this term was heard.
+    /// Records contact with the leader of the current term.
     pub(crate) fn follow(&mut self, leader: NodeId) {
         let (now, election_at) = (self.now, self.draw_election_at());
         self.promised_until = now + self.config.election_timeout;
@@ -214,11 +213,10 @@ impl Raft {
         }
     }
 
-    /// Leaves whatever role it has.
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         self.abandon_rounds();
         if self.role.leading().is_some_and(|leading| leading.transfer.is_some_and(|transfer| !transfer.told)) {
-            self.end_transfer(DropReason::LeaderChanged, "leadership was lost before");
+            self.end_transfer(DropReason::LeaderChanged, "leadership was lost during the transfer");
         }
         let election_at = self.draw_election_at();
         let following = FollowerState {
@@ -233,7 +231,7 @@ impl Raft {
         self.role = if self.is_learner() { Role::Learner(following) } else { Role::Follower(following) };
     }
 
-    /// Starts the election timer anew: a vote was given (§5.2).
+    /// Resets the election timer, for example after granting a vote (§5.2).
     pub(crate) fn restart_election_timer(&mut self) {
         let election_at = self.draw_election_at();
         if let Some(following) = self.role.following_mut() {
@@ -241,7 +239,7 @@ impl Raft {
         }
     }
 
-    /// Stands with the next step.
+    /// Makes this member campaign on its next step.
     pub(crate) fn restart_election_timer_now(&mut self) {
         let now = self.now;
         if let Some(following) = self.role.following_mut() {
@@ -249,8 +247,9 @@ impl Raft {
         }
     }
 
-    /// The time to campaign if no message arrives before it. It is random at every reset, so that split votes are rare and do not last (§5.2). It is
-    /// at least a few heartbeats after the leader itself would step down, because the leader may be about to continue. A non-voter never campaigns.
+    /// Returns a new election deadline, or `Instant::NEVER` for a non-voter. It is randomized so that split votes are rare and
+    /// resolve quickly (§5.2). It falls at least a few heartbeats after the leader would step down, because the leader may be
+    /// about to resume.
     pub(crate) fn draw_election_at(&mut self) -> Instant {
         let timeout = self.config.election_timeout;
         let drawn = self.chance.between(timeout * 27 / 20, timeout * 35 / 20);
@@ -258,32 +257,30 @@ impl Raft {
         if self.is_promotable() { self.now + span } else { Instant::NEVER }
     }
 
-    /// Whether this member may stand: it is a voter of its own configuration, and remembers what it promised.
+    /// Whether this member may campaign: it is a voter in its own configuration and is not abstaining.
     pub(crate) fn is_promotable(&self) -> bool {
         self.members.is_voter(self.id()) && !self.abstains()
     }
 
-    /// Whether this member is one of those that are never counted.
     pub(crate) fn is_learner(&self) -> bool {
         self.configuration().learners.contains(&self.id()) && !self.members.is_voter(self.id())
     }
 
-    /// Whether this member is the only voter.
     pub(crate) fn is_alone(&self) -> bool {
         self.members.decides_alone(self.id()) && !self.abstains()
     }
 
-    /// Whether this leader steps down when it does not hear a quorum.
+    /// Whether Check Quorum is enabled.
     pub(crate) fn checks_quorum(&self) -> bool {
         self.config.check_quorum && !self.config.is_bent(Mutant::LeaseWithoutCheckQuorum)
     }
 
-    /// The latest moment since which a quorum was heard, this member itself included.
+    /// Time of the last contact with a quorum, counting this member.
     pub(crate) fn quorum_heard(&self, leading: &LeaderState) -> Option<Instant> {
         self.members.reached(|id| self.heard(leading, id))
     }
 
-    /// Whether a quorum was heard within an election timeout before `moment`. Every step asks that, and it takes no sorting.
+    /// Whether a quorum was active within an election timeout before `time`. Runs on every step, so it avoids sorting.
     fn has_quorum_at(&self, leading: &LeaderState, moment: Instant) -> bool {
         self.members.is_quorum(|id| moment.since(self.heard(leading, id)) <= self.config.election_timeout)
     }
@@ -295,7 +292,7 @@ impl Raft {
         leading.progress.get(&id).map_or(leading.since, |it| it.heard_or_counted().max(leading.since))
     }
 
-    /// A leader that has not heard from a quorum for an election timeout steps down: another may lead by now.
+    /// Steps down after an election timeout without quorum contact, since another leader may have been elected.
     pub(crate) fn check_quorum(&mut self) {
         let Some(leading) = self.role.leading().filter(|leading| !self.has_quorum_at(leading, self.now)) else { return };
         let Some(quorum_heard) = self.quorum_heard(leading).filter(|_| self.checks_quorum()) else { return };
@@ -325,7 +322,8 @@ impl Raft {
         }
     }
 
-    /// Asks who would vote for it. Neither its term nor its vote changes: who cannot win disturbs nobody (thesis §9.6).
+    /// Requests pre-votes. The term and vote are unchanged, so a member that cannot win does not disrupt the cluster (thesis
+    /// §9.6).
     fn stand_for_pre_vote(&mut self, why: CampaignReason) {
         let election_at = self.draw_election_at();
         let mut answers = BTreeMap::new();
@@ -338,9 +336,9 @@ impl Raft {
         self.count(VoteKind::Pre);
     }
 
-    /// Enters a new term and asks for votes, its own first (§5.2).
+    /// Increments the term, votes for itself and requests votes (§5.2).
     pub(crate) fn stand_for_real(&mut self, why: CampaignReason, transfer: bool) {
-        // Its own vote and those of the others have to be synced first.
+        // Allow for two fsyncs: the candidate's vote, then the voters'.
         let election_at = self.draw_election_at() + self.usual_write() * 2;
         self.become_follower(None);
         self.enter_term(self.term + 1, Some(self.id()));
@@ -358,7 +356,7 @@ impl Raft {
         self.send_at(self.term + 1, peer, Body::RequestPreVote { last }, self.disk.promised_by());
     }
 
-    /// Withheld until term and vote are on disk: a candidate that forgets its vote could give a second one.
+    /// The request is withheld until term and vote are durable. Otherwise the candidate could vote twice after a crash.
     fn ask_for_vote(&mut self, peer: NodeId) {
         let Role::Candidate(Candidacy { transfer, .. }) = self.role else { return };
         let last = self.history.last();
@@ -377,7 +375,7 @@ impl Raft {
         let (votes, against) = (said(true), said(false));
         match (self.members.tally(answers), ballot) {
             (VoteResult::Open, _) => {}
-            // A snapshot may have said meanwhile that more is committed.
+            // A snapshot may have advanced the commit index during the pre-vote.
             (VoteResult::Won, VoteKind::Pre) if self.awaits_change() => self.put_off(CampaignReason::Undecided, false),
             (VoteResult::Won, VoteKind::Pre) => self.stand_for_real(CampaignReason::PreVoteWon { votes, of }, false),
             (VoteResult::Won, VoteKind::Real) => {
@@ -392,7 +390,7 @@ impl Raft {
         }
     }
 
-    /// Leads from now on. The first entry is empty and of this term: once it is committed, so is all before it (§5.4.2, §8).
+    /// Becomes leader and appends a no-op entry. Committing it commits all earlier entries (§5.4.2, §8).
     fn lead(&mut self) {
         let last = self.history.last().index;
         let id = self.id();
@@ -415,7 +413,7 @@ impl Raft {
         self.append_own(EntryKind::Command, alloc::vec![bytes::Bytes::new()]);
     }
 
-    /// Waits a heartbeat for another candidate.
+    /// Delays this member's campaign by a heartbeat interval in favor of `candidate`.
     fn stand_back(&mut self, before: NodeId, theirs: consensus::Position, asked_first: bool, why: Option<CampaignReason>) {
         self.explain(Decision::StoodBack { before, theirs, mine: self.history.last(), asked_first });
         let election_at = if self.is_promotable() { self.now + self.config.heartbeat_interval } else { Instant::NEVER };

@@ -1,4 +1,5 @@
-//! Deprecated names of public types. They are re-exports: a type alias would break `use Name::*` and tuple constructors.
+//! Deprecated names of public items. Types are re-exported, because a type alias would break `use Name::*` and tuple
+//! constructors.
 
 #[deprecated = "renamed to `CampaignReason`"]
 pub use crate::CampaignReason as Why;

@@ -1,7 +1,7 @@
 //! The term of each log entry, stored without the entries.
 //!
-//! Terms only grow along a log, so the whole of it is a few runs: `1..=4 of term 1, 5..=9 of term 3`. That is all that elections
-//! and the consistency check of appends need, however long the log is.
+//! Terms never decrease along a log, so they are run-length encoded: `1..=4 of term 1, 5..=9 of term 3`. This is all that
+//! elections and the append consistency check need, regardless of the log's length.
 
 use alloc::vec::Vec;
 use consensus::Position;
@@ -20,16 +20,16 @@ pub(crate) struct TermHistory {
 impl TermHistory {
     /// The history of a log that begins after `base` and ends at `last`. `runs` as in [`crate::Recovered::terms`].
     pub(crate) fn new(base: Position, runs: Vec<(u64, u64)>, last: u64) -> TermHistory {
-        assert!(last >= base.index, "the log ends ({last}) before it begins ({base})");
-        assert_eq!(runs.is_empty(), last == base.index, "a log has runs of terms if and only if it has entries");
+        assert!(last >= base.index, "last index {last} is before the log base {base}");
+        assert_eq!(runs.is_empty(), last == base.index, "term runs must be empty exactly when the log is empty");
         if let (Some(&(first, _)), Some(&(final_run, _))) = (runs.first(), runs.last()) {
-            assert!(first == base.index + 1 && final_run <= last, "runs of terms lie outside the log");
+            assert!(first == base.index + 1 && final_run <= last, "term runs are outside the log");
         }
-        assert!(runs.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "terms do not ascend along the log: {runs:?}");
+        assert!(runs.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "term runs are not ascending: {runs:?}");
         TermHistory { base, runs, last }
     }
 
-    /// What the log begins after.
+    /// The position just before the first entry.
     pub(crate) fn base(&self) -> Position {
         self.base
     }
@@ -56,14 +56,14 @@ impl TermHistory {
         self.term_at(index).map(|term| Position::new(term, index))
     }
 
-    /// Whether the log holds this entry. Two logs that do are the same up to it (Log Matching, Raft §5.3).
+    /// Whether the log contains this entry. Two logs that share an entry are identical up to it (Log Matching, Raft §5.3).
     pub(crate) fn holds(&self, position: Position) -> bool {
         self.term_at(position.index) == Some(position.epoch)
     }
 
-    /// The last entry at or before `index` whose term is at most `term`: where a log that has `term` at `index` may agree with this
-    /// one at the latest, since terms only grow along a log. Skips a whole term at a time (end of §5.3). The base if no entry is
-    /// left to ask; what lies before it is not known, so an `index` before it is its own answer.
+    /// Returns the last entry at or before `index` whose term is at most `term`, or the base if there is none. This is the last
+    /// point at which the log can match one that has `term` at `index`, so probing skips a whole term at a time (end of §5.3). An
+    /// `index` before the base is returned unchanged with term 0, since its term is unknown.
     pub(crate) fn agree_by_term(&self, index: u64, term: u64) -> Position {
         if index < self.base.index {
             return Position::new(0, index);
@@ -79,7 +79,6 @@ impl TermHistory {
         }
     }
 
-    /// Adds the entry after the last one.
     pub(crate) fn push(&mut self, position: Position) {
         let last = self.last();
         assert!(position.index == last.index + 1, "{position} does not follow {last}");
@@ -92,19 +91,19 @@ impl TermHistory {
 
     /// Drops the entries after `index`.
     pub(crate) fn truncate(&mut self, index: u64) {
-        assert!(index >= self.base.index, "nothing before the base can be kept");
+        assert!(index >= self.base.index, "cannot truncate below the log base");
         self.last = self.last.min(index);
         while self.runs.last().is_some_and(|&(first, _)| first > self.last) {
             self.runs.pop();
         }
     }
 
-    /// Forgets the entries up to `index`, which becomes the base.
+    /// Drops the entries up to `index`, which becomes the base.
     pub(crate) fn cut(&mut self, index: u64) {
         let Some(base) = self.position(index) else { return };
         self.base = base;
         let gone = self.runs.partition_point(|&(first, _)| first <= index + 1);
-        // The run that the first remaining entry belongs to stays, and begins there.
+        // Keep the run that contains the first remaining entry, and move its start there.
         let keep = gone.saturating_sub(1);
         self.runs.drain(..keep);
         match self.runs.first_mut() {
@@ -113,7 +112,7 @@ impl TermHistory {
         }
     }
 
-    /// Forgets everything: the log now begins, and ends, with `base`.
+    /// Resets to an empty log at `base`.
     pub(crate) fn reset(&mut self, base: Position) {
         *self = TermHistory::new(base, Vec::new(), base.index);
     }
@@ -208,7 +207,7 @@ mod tests {
                         prop_assert_eq!(history.agree_by_term(index, term), plain.agree_by_term(index, term));
                     }
                 }
-                // It can be written down and read back.
+                // The state round-trips through the constructor.
                 let again = TermHistory::new(history.base, history.runs.clone(), history.last);
                 prop_assert_eq!(&again, &history);
             }

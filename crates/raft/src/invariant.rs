@@ -5,38 +5,38 @@ use crate::role::Role;
 use consensus::Consensus as _;
 
 impl Raft {
-    /// Panics if this member's state contradicts itself, which is a bug in this crate. With debug assertions every step calls it.
+    /// Panics if an invariant is violated, which indicates a bug in this crate. With debug assertions, every step calls it.
     pub fn check(&self) {
         let last = self.history.last().index;
         let base = self.history.base().index;
-        // applied ≤ committed ≤ last, and nothing is applied that is not synced here (VERIFICATION: 3, 8).
-        assert!(base <= self.applied, "the log was cut above what is applied");
-        assert!(self.applied <= self.committed, "applied {} before it was committed ({})", self.applied, self.committed);
-        assert!(self.committed <= last, "committed {} beyond the log's end {last}", self.committed);
-        assert!(self.disk.synced() <= last, "synced {} beyond the log's end {last}", self.disk.synced());
-        assert!(self.applying.is_none_or(|upto| upto <= self.committed.min(self.disk.synced())), "applies what is not safe");
-        // The cache is the log's tail, and holds whatever cannot be read back.
+        // applied ≤ committed ≤ last, and only locally synced entries are applied (VERIFICATION: 3, 8).
+        assert!(base <= self.applied, "log compacted beyond the applied index");
+        assert!(self.applied <= self.committed, "applied index {} exceeds commit index {}", self.applied, self.committed);
+        assert!(self.committed <= last, "commit index {} exceeds last index {last}", self.committed);
+        assert!(self.disk.synced() <= last, "synced index {} exceeds last index {last}", self.disk.synced());
+        assert!(self.applying.is_none_or(|upto| upto <= self.committed.min(self.disk.synced())), "applying uncommitted or unsynced entries");
+        // The cache is a suffix of the log and contains all unsynced entries.
         assert_eq!(self.cache.end(), last + 1, "the cache does not end where the log ends");
-        assert!(self.cache.first() <= self.disk.synced() + 1, "an entry that is on no disk is not in memory either");
-        // What waits for a sync waits for one that will come.
-        assert!(self.disk.is_consistent(), "something waits for a ticket that was never given out");
-        assert!(self.outbox.is_empty() && self.out.is_empty(), "a step left something unsaid");
-        // Every timer that had run out was looked at, so a driver never spins.
+        assert!(self.cache.first() <= self.disk.synced() + 1, "an unsynced entry is missing from the cache");
+        // Every withheld message is eventually released.
+        assert!(self.disk.is_consistent(), "waiting for a write that is not pending");
+        assert!(self.outbox.is_empty() && self.out.is_empty(), "outputs left over after a step");
+        // All expired timers were handled, so the driver never spins.
         assert!(self.deadline() > self.now, "the next deadline is not in the future");
         match &self.role {
             Role::Leader(leading) => {
-                assert!(self.vote == Some(self.id()), "leads without its own vote");
-                assert!(self.installing.is_none(), "leads while a snapshot replaces its log");
+                assert!(self.vote == Some(self.id()), "leader did not vote for itself");
+                assert!(self.installing.is_none(), "leader is installing a snapshot");
                 let others = self.configuration().members().filter(|&member| member != self.id());
-                assert!(leading.progress.keys().copied().eq(others), "leads others than the members");
+                assert!(leading.progress.keys().copied().eq(others), "progress map does not match the membership");
                 for (id, progress) in &leading.progress {
                     // VERIFICATION: 19.
                     assert!(progress.matched() < progress.next(), "{id}: match {} is not before next", progress.matched());
                     assert!(progress.next() <= last + 1, "{id}: next {} is beyond the log", progress.next());
-                    assert!(*id != self.id(), "a leader follows nobody, not even itself");
+                    assert!(*id != self.id(), "leader tracks itself as a follower");
                 }
             }
-            Role::Candidate(_) => assert!(self.vote == Some(self.id()), "a candidate votes for itself"),
+            Role::Candidate(_) => assert!(self.vote == Some(self.id()), "candidate did not vote for itself"),
             Role::Follower(_) | Role::Learner(_) | Role::PreCandidate(_) => {}
         }
     }

@@ -1,25 +1,25 @@
-//! Leases: the promise of a voter to a leader that it has heard from, and how the leader may use it (Raft thesis §4.2.3, §6.4.1).
+//! Vote leases and lease-based reads (Raft thesis §4.2.3, §6.4.1).
 //!
-//! A voter that heard from a leader within the election timeout E votes for nobody else. So a leader whose heartbeat of time t was
-//! echoed by a quorum knows that no other can be elected before t + E on the voters' clocks, and may, if told to trust clocks,
-//! answer reads alone until then:
+//! A voter grants no votes for an election timeout E after leader contact. If a quorum acknowledges a heartbeat sent at time t,
+//! no other leader can be elected before t + E on the voters' clocks. With lease reads enabled, the leader serves reads locally
+//! until then:
 //!
 //! ```text
-//!   leader   ──t──────────────────────────────lease ends
-//!               ╲ heartbeat        ╱ echo         ▲  (E shortened by the drift)
-//!   voter    ────heard───────────────────────────────────heard + E: may vote
+//!   leader   ──t──────────────────────────────lease expires
+//!               ╲ heartbeat        ╱ ack          ▲  (E shortened by the drift)
+//!   voter    ────received────────────────────────────────received + E: may vote
 //! ```
 //!
-//! The lease begins when the heartbeat is *sent*, for the voter's promise begins when it is *heard*, which is later.
+//! The leader measures the lease from when the heartbeat was *sent*, which is always before the voter *received* it.
 
 use crate::{Config, Raft, Refusal};
 use consensus::Instant;
 use core::time::Duration;
 
 impl Raft {
-    /// The end of the time in which this leader may answer reads without asking a quorum. `None` if it does not lead, if
-    /// [`lease_reads`](Config::lease_reads) is off, and before a quorum has answered a heartbeat. `None`, too, once this leader has told another
-    /// member to stand: that election does not wait for leases to end.
+    /// The time until which this leader may serve reads without a quorum round trip. `None` if this member is not the leader,
+    /// [`lease_reads`](Config::lease_reads) is off, or no quorum has acknowledged a heartbeat yet. Also `None` once the leader
+    /// has sent `TimeoutNow`, because that election bypasses leases.
     pub fn lease_until(&self) -> Option<Instant> {
         let leading = self.role.leading()?;
         if !self.config.lease_reads || leading.lease_forgone {
@@ -31,17 +31,17 @@ impl Raft {
         Some(echoed + self.config.lease_span())
     }
 
-    /// Why this member must not vote for another leader now: it is bound to one, or to what it may have promised before.
+    /// Returns the reason to reject votes if a lease, possibly granted before a restart, is still valid.
     pub(crate) fn lease(&self) -> Option<Refusal> {
         if self.role.leading().is_some() {
             return (self.config.vote_lease || self.config.lease_reads).then_some(Refusal::Leads);
         }
         let following = self.role.following();
-        // Nothing binds to a leader that leaves, unless reads trust that.
+        // A removed leader's lease can be ignored, unless lease reads depend on it.
         let following = following.filter(|following| !(following.leader_leaves && self.config.stands_early()));
         let heard = following.and_then(|following| Some((following.leader?, following.heard + self.config.election_timeout)));
         let heard = heard.map(|(leader, until)| (leader, until.max(self.judges_from())));
-        // Where reads trust leases, a promise binds whatever this member has learned since, and whatever it forgot in a restart.
+        // With lease reads, the lease must be honored regardless of later events, including a restart.
         if self.config.lease_reads && self.now < self.promised_until {
             let left = self.promised_until.since(self.now);
             return Some(heard.map_or(Refusal::PromisedBefore { left }, |(leader, _)| Refusal::Lease { leader, left }));
@@ -56,9 +56,8 @@ impl Raft {
 }
 
 impl Config {
-    /// Whether members stand before a timeout when the leader's process is gone (DESIGN 8). It needs
-    /// Pre-Vote: without it one member that is wrong about the link would raise the term and depose a healthy leader. And it breaks
-    /// the promise that lease reads rest on.
+    /// Whether followers campaign as soon as the leader's process exits (DESIGN 8). This requires Pre-Vote, or a single false
+    /// report would increment the term and depose a healthy leader. It also breaks the guarantee that lease reads depend on.
     pub(crate) fn stands_early(&self) -> bool {
         self.early_election && self.pre_vote && !self.lease_reads
     }
@@ -69,8 +68,8 @@ impl Config {
         self.pre_vote || self.check_quorum || self.vote_lease || self.lease_reads
     }
 
-    /// How long a lease lasts on the leader's clock. The voter's clock may run fast and the leader's slow, each by the drift d: E on
-    /// the voter's is at least E / (1 + d) of true time, which the leader may see as that times (1 - d).
+    /// Lease duration on the leader's clock. In the worst case, the voter's clock is fast and the leader's slow by the drift d: E
+    /// on the voter's clock is E / (1 + d) in real time, which the leader measures as E (1 - d) / (1 + d).
     fn lease_span(&self) -> Duration {
         let drift = self.clock_drift_per_mille.min(1_000);
         self.election_timeout * (1_000 - drift) / (1_000 + drift)

@@ -1,7 +1,7 @@
 //! Raft, as a pure function of messages and time.
 //!
-//! [`Raft`] is one member of a cluster. It does no IO and reads no clock. That is the work of a driver, which passes events in ([`Input`]) and
-//! carries out what comes back ([`Output`]). This driver runs three members in memory:
+//! [`Raft`] is one member of a cluster. It performs no I/O and reads no clock. A driver feeds it events ([`Input`]) and executes
+//! the resulting actions ([`Output`]). This driver runs three members in memory:
 //!
 //! ```
 //! use bytes::Bytes;
@@ -9,7 +9,7 @@
 //! use raft::{Config, Raft, Recovered};
 //! use std::collections::{BTreeMap, VecDeque};
 //!
-//! // New members, whose disks are empty. After a restart, `Recovered` tells what is on the disk.
+//! // New members have empty disks. After a restart, `Recovered` describes the persisted state.
 //! let ids = [NodeId(1), NodeId(2), NodeId(3)];
 //! let recovered = Recovered { configuration: Configuration::of(ids), ..Recovered::default() };
 //! let member = |id: NodeId| Raft::new(Config::new(id), recovered.clone(), id.0, Instant::ZERO);
@@ -18,7 +18,7 @@
 //! let (mut now, mut events, mut disk, mut applied) = (Instant::ZERO, VecDeque::new(), Vec::new(), Vec::new());
 //! let mut command = Some(Bytes::from("hello"));
 //! while applied.len() < 3 {
-//!     // Wait for an event, but not beyond `deadline()`: then an election or a heartbeat is due.
+//!     // Wait for an event or for `deadline()`, when an election or a heartbeat is due.
 //!     let (id, input) = events.pop_front().unwrap_or_else(|| {
 //!         let (deadline, id) = members.iter().map(|(&id, raft)| (raft.deadline(), id)).min().unwrap();
 //!         now = now.max(deadline);
@@ -29,16 +29,16 @@
 //!     raft.step(now, input, &mut outputs);
 //!     for output in outputs {
 //!         match output {
-//!             // First write this and sync it, then say `Persisted`. Until then `raft` holds back all messages that
-//!             // depend on this write: a vote, for example, or the answer that an entry is on disk.
+//!             // Write and sync, then report `Persisted`. Until then `raft` withholds all messages that
+//!             // depend on this write, such as votes and append acknowledgements.
 //!             Output::Persist(persist) => {
 //!                 let ticket = persist.ticket;
 //!                 disk.push((id, persist));
 //!                 events.push_back((id, Input::Persisted { ticket }));
 //!             }
-//!             // Send this at once. It depends on no write that is still open.
+//!             // Send immediately: the message does not depend on a pending write.
 //!             Output::Send { to, message } => events.push_back((to, Input::Receive { from: id, message })),
-//!             // These entries are committed: apply them, then say `Applied`. A new leader's first entry is empty.
+//!             // These entries are committed: apply them, then report `Applied`. A new leader's first entry is empty.
 //!             Output::Apply { entries } => {
 //!                 let position = entries.last().unwrap().position;
 //!                 applied.extend(entries.into_iter().map(|entry| (id, entry.data)).filter(|(_, data)| !data.is_empty()));
@@ -48,7 +48,7 @@
 //!             _ => {}
 //!         }
 //!     }
-//!     // A client's command goes to the leader: there `next()` is `Some`.
+//!     // Propose on the leader, where `next()` is `Some`.
 //!     if raft.next().is_some() && let Some(command) = command.take() {
 //!         events.push_back((id, Input::Propose { commands: vec![command] }));
 //!     }
@@ -57,45 +57,45 @@
 //! assert_eq!(applied, ids.map(|id| (id, Bytes::from("hello"))));
 //! ```
 //!
-//! In `examples/three_members.rs` the leader dies, another takes over, and the first comes back with what is on its disk.
+//! `examples/three_members.rs` adds a leader crash, a failover and a restart from disk.
 //!
-//! This follows Diego Ongaro and John Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014; cited as §), and
-//! Ongaro's thesis "Consensus: Bridging Theory and Practice" (cited as thesis §), with the rules that etcd added in practice. It
-//! speaks etcd's messages ([`Message`]), so that a member can serve beside etcd's own.
+//! The implementation follows Diego Ongaro and John Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014; cited
+//! as §), and Ongaro's thesis "Consensus: Bridging Theory and Practice" (cited as thesis §), with etcd's extensions. [`Message`]
+//! is equivalent to etcd's messages, so a member can run in a mixed cluster with etcd.
 //!
 //! ```text
-//!                    higher term, leader heard, ballot lost
+//!                 higher term, leader discovered, election lost
 //!        ┌──────────────────────────────┬─────────────────────┐
 //!        ▼                              │                     │
-//!    Follower ──silence──▶ PreCandidate ──quorum──▶ Candidate ──quorum──▶ Leader
+//!    Follower ──timeout──▶ PreCandidate ──quorum──▶ Candidate ──quorum──▶ Leader
 //!        ▲                                                                  │
-//!        └──────────── higher term, quorum not heard, disk stuck ───────────┘
+//!        └────────────── higher term, quorum lost, disk stalled ────────────┘
 //! ```
 //!
-//! Everything goes through [`Consensus::step`]. A step looks at the time first, then at its input. Then it emits what follows: a change of role,
-//! at most one write, the messages that need not wait for a write, entries to apply, reads to answer. Other messages wait in `disk` until their
-//! write is synced. So the driver carries out each output at once.
+//! All inputs go through [`Consensus::step`]. A step handles expired timers, then its input. It then emits, in order: a role
+//! change, at most one write, the messages that do not depend on a pending write, entries to apply, and reads that are ready.
+//! Other messages are held in `disk` until their write is synced, so the driver can execute every output immediately.
 //!
-//! The files, for readers of the source:
+//! Source layout:
 //!
-//! | file | idea |
+//! | module | purpose |
 //! |---|---|
-//! | `role` | the roles, each with its state |
-//! | `election`, `vote` | standing for election; which candidate to vote for |
-//! | `lease` | what a voter promises a leader that it has heard from |
-//! | `replicate`, `progress` | the leader's side of replication; what a leader knows of each follower |
+//! | `role` | per-role state |
+//! | `election`, `vote` | campaigning; granting votes |
+//! | `lease` | vote leases and read leases |
+//! | `replicate`, `progress` | the leader's side of replication; per-follower progress |
 //! | `append` | the follower's side of replication |
-//! | `abstain` | a member whose disk has lost votes or entries |
-//! | `absence`, `slow` | a member whose process was paused; a member whose disk is slow |
-//! | `commit` | when entries are committed, and how they are applied |
+//! | `abstain` | rejoining after the disk has lost votes or entries |
+//! | `pause`, `slow_disk` | handling of process pauses and slow disks |
+//! | `commit` | committing and applying entries |
 //! | `read` | linearizable reads |
-//! | `members`, `change` | who decides; changes of the members |
-//! | `commit_sharing` | what members tell each other when nobody can be elected |
-//! | `transfer`, `snapshot` | handing leadership over; members that lag behind the log |
-//! | `history`, `cache` | the log: its terms, and its newest entries |
-//! | `disk` | what is being written, and which messages wait for it |
-//! | `decision` | what a member decided, and why |
-//! | `invariant` | what is always true of one member |
+//! | `members`, `change` | quorums; membership changes |
+//! | `commit_sharing` | sharing the commit index when no leader can be elected |
+//! | `transfer`, `snapshot` | leadership transfer; snapshots for lagging followers |
+//! | `history`, `cache` | the log's terms; its most recent entries |
+//! | `disk` | pending writes and the messages that depend on them |
+//! | `decision` | decisions and their reasons, for diagnostics |
+//! | `invariant` | per-member invariant checks |
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -163,24 +163,25 @@ use vote::VoteRequest;
 
 type RaftOutput = Output<Message, Decision>;
 
-/// Terms and indexes above this come from nobody sane; up to here one can add to them without care.
+/// Maximum valid term or index. Leaves enough headroom that additions cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;
-/// Any term up to here is believed. No cluster gets there by elections; one that was lied to stands there and goes on.
+/// Maximum term that is accepted unconditionally. Elections never reach it, and a cluster pushed there by a bogus message keeps
+/// working.
 const TERM_FREE: u64 = 1 << 61;
-/// Above that, a message's term may be so far ahead and no further: a single lie cannot use up the terms that are left.
+/// Maximum term increase per message above `UNCHECKED_TERM_MAX`, so that one bogus message cannot exhaust the remaining terms.
 const LEAP_MAX: u64 = 1 << 32;
 
-/// One member of a Raft cluster. Its driver steps it through [`Consensus`]; the other methods only look.
+/// One member of a Raft cluster. The driver steps it through [`Consensus`] and inspects it through the accessors.
 #[derive(Clone, Debug)]
 pub struct Raft {
     config: Config,
     chance: Chance,
-    /// The moment of the last step.
+    /// Time of the last step.
     now: Instant,
-    /// When this member last found that it had stood still.
+    /// Time at which this member last detected that it had been paused.
     returned: Instant,
 
-    // What must not be forgotten: see `disk`.
+    // Persistent state: see `disk`.
     term: u64,
     vote: Option<NodeId>,
     history: TermHistory,
@@ -188,58 +189,58 @@ pub struct Raft {
     disk: PersistTracker,
 
     role: Role,
-    /// As of the last change that was applied.
+    /// Membership as of the last applied change.
     members: Members,
     changes: ConfChangeIndexes,
-    /// When there last was a leader, as far as this member knows.
+    /// Last time at which a leader was known.
     led_at: Instant,
-    /// Which process answered for each peer when its link last came up.
+    /// The incarnation that each peer reported when it last connected.
     incarnations: SmallMap<NodeId, u64>,
-    /// With lease reads: nobody else gets this member's vote before.
+    /// With lease reads, this member grants no vote before this time.
     promised_until: Instant,
     abstention: Option<Abstention>,
-    /// A transfer that the leader was asked for.
+    /// Target and deadline of a transfer request that was forwarded to the leader.
     forwarded_transfer: Option<(NodeId, Instant)>,
 
     committed: u64,
     applied: u64,
-    /// The last entry that the state machine was handed and has not confirmed.
+    /// Last index of the `Output::Apply` in flight.
     applying: Option<u64>,
-    /// Reads of old entries that are open.
+    /// Log reads in flight.
     fetches: SmallMap<FetchRecipient, Fetch>,
     reads: OwnPendingReads,
 
     /// The newest snapshot.
     snapshot: Snapshot,
-    /// Peers that a snapshot is being sent to.
+    /// Peers with a snapshot transfer in progress.
     sending: SmallSet<NodeId>,
-    /// The log that stays for peers that are, or have just been, sent a snapshot.
+    /// Log retention for peers that are receiving, or have just received, a snapshot.
     holds: SmallMap<NodeId, SnapshotLogPin>,
-    /// The snapshot that is being put into force.
+    /// The snapshot being installed.
     installing: Option<Snapshot>,
 
-    /// Term and role as they were last shown.
+    /// Term and role of the last `Output::ChangeRole`.
     shown: (u64, consensus::Role),
-    /// What this step says to peers.
+    /// Outgoing messages of the current step.
     outbox: Vec<(NodeId, Message)>,
-    /// What this step asks for.
+    /// Outputs of the current step.
     out: Vec<RaftOutput>,
 }
 
 impl Raft {
-    /// Starts a member at `now` with what is on its disk.
+    /// Starts a member at `now` from its recovered state.
     ///
-    /// Election timers and the names of reads are drawn by `seed`. Give every member another seed, and at every start a new one: equal timers
-    /// split the vote, and an old answer to an equal name would be taken for a new one.
+    /// `seed` determines election timeouts and ReadIndex contexts. Use a different seed for every member and every start: equal
+    /// timeouts split the vote, and a reused context lets a stale response match a new request.
     ///
     /// # Panics
     ///
-    /// If `recovered` contradicts itself: `base`, `applied` and `last` must be in this order, and `terms` must cover the log.
+    /// If `recovered` is inconsistent: `base <= applied <= last` must hold, and `terms` must cover the log.
     pub fn new(config: Config, recovered: Recovered, seed: u64, now: Instant) -> Raft {
         let Recovered { promise, base, terms, last, applied, configuration } = recovered;
         assert!(
             base.index <= applied.index && applied.index <= last,
-            "log {base}..={last} does not reach what is applied: {applied}"
+            "log {base}..={last} does not contain the applied position {applied}"
         );
         let mut chance = Chance::new(seed);
         let reads = OwnPendingReads::new(chance.draw());
@@ -254,7 +255,7 @@ impl Raft {
             kept: SmallMap::new(),
         };
         let mut raft = Raft {
-            // Who promised a lease before this start has forgotten it: wait it out. A member without a term promised nothing.
+            // Wait out any lease granted before the restart. A member at term 0 cannot have granted one.
             promised_until: if promise.epoch > 0 || config.abstains { now + config.election_timeout } else { now },
             chance,
             now,
@@ -287,7 +288,7 @@ impl Raft {
         };
         raft.become_follower(None);
         if raft.is_alone() {
-            // There is nobody to wait for, and with the lease nobody to whom it was promised.
+            // A sole voter has no leader to wait for and no lease to honor.
             raft.restart_election_timer_now();
         }
         raft.shown = (raft.term, raft.role.public());
@@ -343,20 +344,20 @@ impl Consensus for Raft {
         let transfer = self.forwarded_transfer.map_or(Instant::NEVER, |(_, until)| until);
         let reads = self.reads.deadline(self.config.heartbeat_interval);
         let due = self.role_deadline().min(transfer).min(reads);
-        // A member may start with nobody to wait for and entries to apply, which tell it that it votes.
+        // A member can start as a non-voter, without a timer, while the entries that make it a voter are still unapplied.
         if due == Instant::NEVER && self.has_to_apply() { self.now } else { due }
     }
 
     fn next(&self) -> Option<Position> {
         let leading = self.role.leading()?;
         let open = leading.transfer.is_none() && leading.uncommitted.bytes() < self.config.uncommitted_bytes_max;
-        // Who stood still may have a successor.
+        // Another leader may have been elected during a pause.
         let leads_still = self.now >= self.judges_from() || self.quorum_heard(leading) >= Some(self.returned);
         (open && leads_still).then(|| Position::new(self.term, self.history.last().index + 1))
     }
 
     fn is_sure(&self) -> bool {
-        // Its clients were heard as little as the others: they call again within this time.
+        // Clients could not get through during the pause either. They retry within this time.
         self.returned == Instant::ZERO || self.now.since(self.returned) >= self.config.election_timeout
     }
 
@@ -374,31 +375,32 @@ impl Consensus for Raft {
 }
 
 impl Raft {
-    /// A message from a peer: first the rules that terms impose on all alike (§5.1), then the handler.
+    /// Applies the term rules common to all messages (§5.1), then dispatches the message.
     fn receive(&mut self, from: NodeId, message: Message) {
         let Message { term, body } = message;
         if from == self.id() {
             return;
         }
         if !self.believes(term) {
-            self.explain(Decision::Nonsense { from, what: "its term is beyond all counting" });
-            // One that was lied to may be a little above, and must be met.
+            self.explain(Decision::Nonsense { from, what: "implausibly high term" });
+            // A bogus message may have pushed the peer slightly above the limit. Move up to the limit so that the terms can
+            // converge.
             if self.term < TERM_FREE && term <= NUMBER_MAX {
                 self.adopt_term(TERM_FREE, from);
             }
             return;
         }
         match body {
-            // These speak beside the terms.
+            // These messages are exempt from the term rules.
             Body::Propose { proposals } => return self.on_forwarded(from, proposals),
             Body::ReadIndex { context } => return self.on_read_index(from, context),
             Body::Refused { previous: 0, hint } if term == 0 => return self.on_told_committed(from, hint),
             Body::TransferLeadership { to } if term <= self.term => return self.on_transfer_leadership(from, to),
-            // Bytes that belong to a snapshot come through `SnapshotArrived`.
+            // Snapshots must arrive through `SnapshotArrived`.
             Body::InstallSnapshot { .. } => {
-                return self.explain(Decision::Nonsense { from, what: "a snapshot without its bytes" });
+                return self.explain(Decision::Nonsense { from, what: "snapshot message without snapshot data" });
             }
-            _ if term == 0 => return self.explain(Decision::Nonsense { from, what: "it has no term" }),
+            _ if term == 0 => return self.explain(Decision::Nonsense { from, what: "missing term" }),
             _ => {}
         }
         if let Some(request) = request(from, term, &body) {
@@ -407,7 +409,7 @@ impl Raft {
         }
         let granted_pre_vote = matches!(body, Body::PreVote { granted: true });
         if granted_pre_vote {
-            // Echoes the term that we asked for, which nobody has entered yet.
+            // A granted pre-vote echoes the requested future term, which must not be adopted.
             if term == self.term + 1 {
                 self.on_answer(from, VoteKind::Pre, true);
             }
@@ -424,19 +426,19 @@ impl Raft {
         self.dispatch(from, body);
     }
 
-    /// A message of this very term.
+    /// Handles a message of the current term.
     fn dispatch(&mut self, from: NodeId, body: Body) {
         let leads = self.role.leading().is_some();
         match body {
             Body::Append { .. } | Body::Heartbeat { .. } if !self.may_lead(from) => {
-                self.explain(Decision::Nonsense { from, what: "it leads a term that has another leader" });
+                self.explain(Decision::Nonsense { from, what: "this term already has a different leader" });
             }
             Body::Append { previous, entries, commit } => self.on_append(from, previous, entries, commit),
             Body::Heartbeat { commit, context } => self.on_heartbeat(from, commit, context),
             Body::Appended { upto } if leads => self.on_appended(from, upto),
             Body::Refused { previous, hint } if leads => self.on_refused(from, previous, hint),
             Body::HeartbeatAck { context } if leads => self.on_heartbeat_ack(from, &context),
-            // Late answers to a role that was left.
+            // Stale responses: this member is no longer the leader.
             Body::Appended { .. } | Body::Refused { .. } | Body::HeartbeatAck { .. } => {}
             Body::PreVote { granted } => self.on_answer(from, VoteKind::Pre, granted),
             Body::Vote { granted } => self.on_answer(from, VoteKind::Real, granted),
@@ -477,11 +479,11 @@ impl Raft {
         self.on_request(request);
     }
 
-    /// A snapshot's message, with its bytes here. It may have travelled for longer than its sender led, and is no sign of life: what arrives now may
-    /// have left long ago.
+    /// Handles a fully received snapshot. It does not count as leader contact, because the transfer may have outlasted the
+    /// sender's leadership.
     fn snapshot_arrived(&mut self, from: NodeId, message: Message) {
         let Body::InstallSnapshot { snapshot } = message.body else {
-            self.explain(Decision::Nonsense { from, what: "the bytes of a snapshot with another message" });
+            self.explain(Decision::Nonsense { from, what: "snapshot data with a non-snapshot message" });
             return self.decline(Dropped::Snapshot, DropReason::Unsupported);
         };
         let position = snapshot.position;
@@ -492,10 +494,11 @@ impl Raft {
             self.adopt_term(message.term, from);
         }
         if message.term < self.term {
-            // What it holds was committed, and is in any term (§5.4.3). But nobody is followed because of it.
+            // A snapshot contains only committed entries, so it is valid in any term (§5.4.3). Its sender is not treated as the
+            // leader.
             self.on_late_leader(from, message.term);
             if self.role.leading().is_some() || self.config.is_bent(mutant::Mutant::DropsOldLeadersSnapshot) {
-                // It has all that it needs, and answers for what it commits.
+                // A leader already has all committed entries, and must keep its log for those that it commits.
                 return self.refuse_snapshot(from, position.index, DropReason::Stale);
             }
         } else if !self.may_lead(from) {
@@ -504,7 +507,6 @@ impl Raft {
         self.take_snapshot(from, snapshot);
     }
 
-    /// Whether a cluster can have come to a term.
     fn believes(&self, term: u64) -> bool {
         term <= TERM_FREE.max(self.term.saturating_add(LEAP_MAX)).min(NUMBER_MAX)
     }
@@ -514,12 +516,13 @@ impl Raft {
         self.leader().is_none_or(|leader| leader == from)
     }
 
-    /// Clients of another member want this in the log: the replica prepares and proposes it. Or it comes back from who leads no more.
+    /// Passes forwarded proposals to the replica, which prepares and proposes them. They may also have been returned by a former
+    /// leader.
     fn on_forwarded(&mut self, from: NodeId, proposals: Vec<(EntryKind, Bytes)>) {
         self.out.push(Output::Told { from, note: SideMessage::Request(proposals) });
     }
 
-    /// Clients' writes for the leader, in as few messages as their size allows.
+    /// Forwards client writes to the leader, batched up to the message size limit.
     fn on_tell(&mut self, to: NodeId, note: SideMessage) {
         let SideMessage::Request(requests) = note else { return self.decline(Dropped::Note, DropReason::Unsupported) };
         if to == self.id() {
@@ -540,7 +543,7 @@ impl Raft {
         }
     }
 
-    /// Everything up to `ticket` is on disk: what waited for it happens.
+    /// Resumes the work that was waiting for the writes up to `ticket`.
     fn on_persisted(&mut self, ticket: Ticket) {
         let free = self.disk.on_persisted(ticket, self.now);
         self.outbox.extend(free);
@@ -550,7 +553,7 @@ impl Raft {
         self.shrink_cache();
     }
 
-    /// What follows from a step, in the order in which it is shown.
+    /// Emits the step's outputs in their documented order.
     fn settle(&mut self) {
         if self.leader().is_some() {
             self.led_at = self.now;
@@ -575,12 +578,12 @@ impl Raft {
         self.release_reads();
     }
 
-    /// Says something in this term, once the term is on disk.
+    /// Sends a message in the current term, once the term is durable.
     fn send(&mut self, to: NodeId, body: Body) {
         self.send_at(self.term, to, body, self.disk.promised_by());
     }
 
-    /// Says something once `until` is on disk.
+    /// Sends a message once the write `until` is durable.
     fn send_at(&mut self, term: u64, to: NodeId, body: Body, until: Ticket) {
         let message = Message { term, body };
         if self.disk.is_synced(until) {
@@ -590,7 +593,7 @@ impl Raft {
         }
     }
 
-    /// Says something that promises nothing and belongs to no term.
+    /// Sends a message that has no term and does not depend on persistent state.
     fn send_beside_terms(&mut self, to: NodeId, body: Body) {
         self.outbox.push((to, Message { term: 0, body }));
     }
@@ -599,13 +602,11 @@ impl Raft {
         self.out.push(Output::Explain(decision));
     }
 
-    /// Says that something asked for will not happen.
     fn decline(&mut self, what: Dropped, reason: DropReason) {
         self.out.push(Output::Drop { what, reason });
     }
 }
 
-/// The request for a vote or a pre-vote that a message is, if it is one.
 fn request(candidate: NodeId, term: u64, body: &Body) -> Option<VoteRequest> {
     let (last, ballot) = match *body {
         Body::RequestPreVote { last } => (last, VoteKind::Pre),

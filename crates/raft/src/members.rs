@@ -1,62 +1,62 @@
-//! Membership and quorums. All code that counts members uses this module.
+//! Membership and quorums. All quorum calculations go through this module.
 //!
-//! Most of the time that is one configuration. While several members change at once it is two, and every decision needs a quorum of each: see
-//! [`Joint`].
+//! Normally one configuration is active. While several members change at once there are two, and every decision needs a quorum of
+//! each: see [`Joint`].
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, VoteResult};
 
-/// Two configurations at once: joint consensus (Raft §6; etcd's ConfChangeV2).
+/// A joint configuration (Raft §6; etcd's ConfChangeV2).
 ///
 /// ```text
 ///   old ──▶ old and new ──▶ new
 /// ```
 ///
-/// While they are in force, every decision needs a quorum of the old voters and one of the new. So whatever either of them decides alone, before
-/// or after, shares a member with it, however much the two differ.
+/// While it is active, every decision needs a quorum of both the old and the new voters. A joint quorum therefore intersects
+/// every quorum of either configuration, no matter how much the two differ.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Joint {
     members: Configuration,
-    /// The old ones, then the new ones.
+    /// `[old, new]`.
     voters: [Configuration; 2],
     leave: Option<Bytes>,
 }
 
 impl Joint {
-    /// From the voters `old` to the configuration `new`.
+    /// Creates the transition from the voters `old` to the configuration `new`.
     ///
     /// # Panics
     ///
     /// If either has no voters.
     pub fn new(old: impl IntoIterator<Item = NodeId>, new: Configuration) -> Joint {
         let old = Configuration::of(old);
-        assert!(!old.voters.is_empty() && !new.voters.is_empty(), "nobody would decide");
+        assert!(!old.voters.is_empty() && !new.voters.is_empty(), "both configurations must have voters");
         let mut members = new.clone();
         members.learners.extend(old.voters.difference(&new.voters));
         Joint { members, voters: [old, new], leave: None }
     }
 
-    /// The leader ends it with this change as soon as it is in force. Otherwise an operator has to, with
-    /// [`Input::Reconfigure`](consensus::Input::Reconfigure).
+    /// Makes the leader propose `change` to leave the joint configuration as soon as it takes effect. Otherwise the caller must
+    /// do so with [`Input::Reconfigure`](consensus::Input::Reconfigure).
     #[must_use]
     pub fn ended_by(self, change: Bytes) -> Joint {
         Joint { leave: Some(change), ..self }
     }
 
-    /// What [`Recovered`](crate::Recovered) and snapshots call the configuration while this is in force: the new one, with the old voters that it
-    /// lacks among its learners.
+    /// The configuration to store in [`Recovered`](crate::Recovered) and in snapshots: the new one, with the departing voters
+    /// added as learners.
     pub fn members(&self) -> &Configuration {
         &self.members
     }
 
-    /// The voters of before.
+    /// The outgoing voters.
     pub(crate) fn old(&self) -> &BTreeSet<NodeId> {
         &self.voters[0].voters
     }
 
-    /// The change that ends it, if it ends by itself.
+    /// The change that automatically leaves the joint configuration, if any.
     pub(crate) fn leave(&self) -> Option<&Bytes> {
         self.leave.as_ref()
     }
@@ -70,7 +70,7 @@ pub(crate) enum Members {
 }
 
 impl Members {
-    /// All of them.
+    /// All voters and learners.
     pub(crate) fn all(&self) -> &Configuration {
         match self {
             Members::One(configuration) => configuration,
@@ -85,7 +85,7 @@ impl Members {
         }
     }
 
-    /// The configurations of which each has to agree.
+    /// The configurations that must each reach a quorum.
     fn deciding(&self) -> &[Configuration] {
         match self {
             Members::One(configuration) => core::slice::from_ref(configuration),
@@ -93,12 +93,11 @@ impl Members {
         }
     }
 
-    /// Everybody whose word counts.
+    /// The voters of all active configurations.
     pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
         self.deciding().iter().flat_map(|configuration| &configuration.voters).copied().collect()
     }
 
-    /// Whether nobody else decides.
     pub(crate) fn decides_alone(&self, id: NodeId) -> bool {
         self.deciding().iter().all(|configuration| configuration.voters.len() == 1 && configuration.voters.contains(&id))
     }
@@ -114,7 +113,7 @@ impl Members {
 
     /// See [`Configuration::reached`].
     pub(crate) fn reached<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
-        // `None`, which stands for a configuration without voters, is less than any value.
+        // A configuration without voters yields `None`, which sorts below any value.
         self.deciding().iter().map(|configuration| configuration.reached(&value)).min().flatten()
     }
 

@@ -1,57 +1,57 @@
-//! Known bugs that can be switched on one at a time, to prove that the checks find them.
+//! Known bugs that can be injected one at a time, to verify that the tests detect them.
 
 use crate::Config;
 
 /// A known bug. Each changes one line, where its rule is implemented.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "only the prover makes mistakes"))]
+#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "exported only for mutation testing"))]
 pub enum Mutant {
-    /// A vote leaves before it is on disk (against §5.2, thesis §3.8).
+    /// A vote is sent before it is durable (violates §5.2, thesis §3.8).
     VoteBeforeSync,
-    /// An entry of an older term is committed by counting (against §5.4.2).
+    /// An entry of an older term is committed by counting replicas (violates §5.4.2).
     CommitOldTermByCounting,
-    /// An append is answered before it is on disk, and a leader counts itself before it is (against thesis §3.8).
+    /// Followers acknowledge, and the leader counts, entries that are not yet durable (violates thesis §3.8).
     AppendAnsweredBeforeSync,
-    /// The longer log wins, whatever its terms (against §5.4.1).
+    /// The longer log wins regardless of terms (violates §5.4.1).
     VoteComparesIndexBeforeTerm,
-    /// A follower cuts its log at every append, not only where it conflicts (against §5.3).
+    /// A follower truncates its log on every append, not only on a conflict (violates §5.3).
     TruncateOnAnyAppend,
-    /// A leader answers ReadIndex before it committed an entry of its own term (against thesis §6.4).
+    /// A leader serves ReadIndex before committing an entry in its term (violates thesis §6.4).
     ReadIndexBeforeFirstCommit,
-    /// A pre-vote is granted without a look at the log (against thesis §9.6).
+    /// A pre-vote is granted without comparing logs (violates thesis §9.6).
     PreVoteWithoutLogCheck,
-    /// Voters keep the leader's lease, but a leader never checks its quorum.
+    /// Voters honor the leader's lease, but Check Quorum is disabled.
     LeaseWithoutCheckQuorum,
-    /// A member that stood still takes that for the others' silence.
+    /// A member mistakes its own pause for a failure of its peers.
     BlamesOthersForAbsence,
-    /// A leader leaves because of any slow write, whether or not another would do better.
+    /// A leader steps down on any slow write, even if the other disks are no faster.
     LeavesAnySlowDisk,
-    /// A leader stays whose disk hangs, though others have what it cannot sync.
+    /// A leader with a stalled disk keeps leading, although its followers have synced the entries.
     StaysWithStuckDisk,
-    /// A follower learns what is committed only with the next entries.
+    /// A follower learns the commit index only from non-empty appends.
     MissesLastCommit,
-    /// All rounds of a leader share the context of the first.
+    /// All ReadIndex rounds use the same context.
     RoundsShareContext,
-    /// A question without an answer gets a new context when it is asked again, so that only a quick answer counts.
+    /// A ReadIndex retry uses a new context, so slow responses are always ignored.
     AsksAnewEachTime,
-    /// Old entries are fetched for a follower that lags only while nobody writes.
+    /// Entries are fetched for a lagging follower only while no writes are pending.
     StarvesLaggards,
-    /// The log is cut as if nobody needed it.
+    /// Compaction ignores followers that still need the entries.
     CutsAheadOfReceivers,
-    /// A snapshot that travelled for longer than its sender led is thrown away.
+    /// A snapshot is discarded if its sender lost leadership during the transfer.
     DropsOldLeadersSnapshot,
-    /// A leader takes a change of the members before it has applied the one before it (against thesis §4.1 and Ongaro's correction of 2015).
+    /// A leader accepts a membership change before applying the previous one (violates thesis §4.1 and Ongaro's 2015 correction).
     TakesSecondChange,
-    /// What a learner holds counts towards a quorum (against thesis §4.2.1).
+    /// Learners count toward the commit quorum (violates thesis §4.2.1).
     CountsLearners,
-    /// While two configurations are in force, the new one decides alone (against §6).
+    /// A joint configuration requires only a quorum of the new voters (violates §6).
     LeavesJointEarly,
-    /// A member stands although it knows of a committed change that it has not applied (against etcd's hasUnappliedConfChanges).
+    /// A member campaigns with a committed but unapplied membership change (omits etcd's hasUnappliedConfChanges).
     StandsBeforeChange,
 }
 
 impl Config {
-    /// Whether this mistake is to be made. Never, in a build without the feature `mutants`.
+    /// Whether `mutant` is enabled. Always false without the `mutants` feature.
     pub(crate) fn is_bent(&self, mutant: Mutant) -> bool {
         #[cfg(feature = "mutants")]
         return self.mutant == Some(mutant);

@@ -1,76 +1,76 @@
-//! What a leader knows about one follower (Raft §5.3; the states are etcd's).
+//! Per-follower replication progress (Raft §5.3), with the same states as in etcd.
 //!
 //! ```text
-//!            refused, link lost              the log begins after `next`
+//!           rejected, link lost               `next` has been compacted
 //!          ┌────────────────────┐          ┌───────────────────────────┐
 //!          ▼                    │          │                           ▼
 //!        Probe ───────────▶ Replicate    Probe ◀─────────────────── Snapshot
-//!      one append a        appends flow,       delivered, or failed
-//!      round, to find      a window bounds
-//!      where logs agree    them
+//!      one append at a     pipelined           delivered, or failed
+//!      time, to find the   appends, limited
+//!      match index         by a window
 //! ```
 
 use alloc::collections::VecDeque;
 use consensus::Instant;
 
-/// What a leader knows about one follower. Invariant: `matched < next`.
+/// The leader's view of one follower. Invariant: `matched < next`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Progress {
-    /// The follower's log is known to equal ours up to here (the paper's matchIndex).
+    /// Last index known to match the leader's log (the paper's matchIndex).
     matched: u64,
     /// The next entry to send (the paper's nextIndex).
     next: u64,
     pace: ReplicationMode,
-    /// When it was last heard in this term.
+    /// Time of the last response in this term.
     heard: Option<Instant>,
-    /// Since when its word counts, if that is not since the beginning of the term.
+    /// Time at which the follower became a voter, if that happened during this term.
     counted: Instant,
-    /// When the latest heartbeat that it answered was sent. Kept for lease reads.
+    /// Send time of the latest acknowledged heartbeat, for lease reads.
     beat_answered: Option<Instant>,
-    /// The highest commit index that was sent along.
+    /// The highest commit index sent to the follower.
     commit_sent: u64,
-    /// Appends without an answer: their last index and their bytes.
+    /// Unacknowledged appends, as (last index, bytes).
     inflight: VecDeque<(u64, usize)>,
     inflight_bytes: usize,
-    /// How many entries it lacked when the log was last cut; `None` if it was not cut since it was heard of.
+    /// Lag in entries at the last compaction; `None` if there has been none since tracking began.
     lacked: Option<u64>,
-    /// It refused a probe at `matched`, which it once held; one more such answer and we believe that it lost its log.
+    /// The follower rejected a probe at `matched`. A second rejection confirms that it lost entries.
     doubted: bool,
 }
 
-/// How a leader sends entries to a follower.
+/// The way in which a leader replicates to a follower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplicationMode {
-    /// The leader does not know yet up to where the two logs agree. It sends one append, and the next one after the follower has answered
-    /// that, or a heartbeat.
+    /// The match index is unknown. The leader sends one append, then waits for an append or heartbeat response before sending the
+    /// next.
     Probe {
-        /// An append is on its way, without an answer.
+        /// Whether a probe is in flight.
         waiting: bool,
     },
-    /// The logs agree. The leader sends new entries without waiting for answers.
+    /// The logs match, and the leader pipelines appends.
     Replicate,
-    /// The follower needs entries that the leader's log no longer holds. The leader sends it a snapshot.
+    /// The follower needs compacted entries, so the leader is sending a snapshot.
     Snapshot {
         /// The index of the last entry that the snapshot covers.
         index: u64,
     },
 }
 
-/// The outcome of a follower's refusal of an append.
+/// The outcome of a rejected append.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RefusalOutcome {
-    /// It answers an append that later answers have overtaken.
+    /// Later responses have superseded the rejection.
     Stale,
-    /// `next` went back: try again.
+    /// `next` was decreased, and the leader should retry.
     Retry,
-    /// It denies what it once confirmed. That may be an old answer; if it says so again it is believed.
+    /// The follower rejected an index that it had acknowledged. The response may be stale, so wait for a second one.
     Doubted,
-    /// It said so again: it lost entries that it once confirmed. All that was known of it is void.
+    /// A second rejection confirmed that the follower lost acknowledged entries. Its progress was reset.
     Lost,
 }
 
 impl Progress {
-    /// At the beginning of a term nothing is known; the guess is that the follower has all that we have.
+    /// Creates the initial progress, which optimistically probes at the end of the leader's log.
     pub(crate) fn new(last: u64) -> Progress {
         Progress {
             matched: 0,
@@ -97,64 +97,63 @@ impl Progress {
         self.next
     }
 
-    /// How the leader sends entries to this follower.
+    /// The current replication mode.
     pub fn pace(&self) -> ReplicationMode {
         self.pace
     }
 
-    /// When the follower last answered in this term; `None` if it has not.
+    /// Time of the follower's last response in this term, if any.
     pub fn heard(&self) -> Option<Instant> {
         self.heard
     }
 
-    /// Since when it has been silent: it cannot have been before it counted.
+    /// The later of the last contact and the promotion to voter.
     pub(crate) fn heard_or_counted(&self) -> Instant {
         self.heard.map_or(self.counted, |heard| heard.max(self.counted))
     }
 
-    /// It became a voter.
     pub(crate) fn counts_from(&mut self, now: Instant) {
         self.counted = now;
     }
 
-    /// How many appends with entries the follower has not answered yet.
+    /// The number of unacknowledged non-empty appends.
     pub fn inflight(&self) -> usize {
         self.inflight.len()
     }
 
-    /// When the latest heartbeat that it answered was sent.
+    /// Send time of the latest acknowledged heartbeat.
     pub(crate) fn beat_answered(&self) -> Option<Instant> {
         self.beat_answered
     }
 
-    /// It answered, whatever it said.
+    /// Records a response of any kind.
     pub(crate) fn on_heard(&mut self, now: Instant) {
         self.heard = Some(now);
     }
 
-    /// It answered the heartbeat that was sent at `sent`.
+    /// Records the acknowledgement of the heartbeat sent at `sent`.
     pub(crate) fn on_beat_answered(&mut self, sent: Instant) {
         self.beat_answered = self.beat_answered.max(Some(sent));
     }
 
-    /// It answered a heartbeat: whatever probe was on its way has arrived or is lost, so another may go.
+    /// Allows another probe. After a heartbeat response, the previous probe has either arrived or been lost.
     pub(crate) fn resume(&mut self) {
         if let ReplicationMode::Probe { waiting } = &mut self.pace {
             *waiting = false;
         }
     }
 
-    /// Nothing may be sent now, not even an empty append.
+    /// Whether all appends, including empty ones, are blocked.
     pub(crate) fn is_paused(&self) -> bool {
         matches!(self.pace, ReplicationMode::Probe { waiting: true } | ReplicationMode::Snapshot { .. })
     }
 
-    /// The window has no room for another append with entries.
+    /// Whether the in-flight window is full.
     pub(crate) fn is_full(&self, messages_max: usize, bytes_max: usize) -> bool {
         self.pace == ReplicationMode::Replicate && (self.inflight.len() >= messages_max || self.inflight_bytes >= bytes_max)
     }
 
-    /// How many bytes of entries may leave in one go.
+    /// Maximum entry bytes that can be sent now.
     pub(crate) fn room(&self, message_bytes_max: usize, bytes_max: usize) -> usize {
         match self.pace {
             ReplicationMode::Replicate => bytes_max.saturating_sub(self.inflight_bytes).max(message_bytes_max),
@@ -162,18 +161,18 @@ impl Progress {
         }
     }
 
-    /// Whether it is sent entries and lacks fewer of those up to `last` than when the log was last cut.
+    /// Whether the follower is receiving entries and has reduced its lag since the last compaction.
     pub(crate) fn gains(&self, last: u64) -> bool {
         let fewer = self.lacked.is_none_or(|lacked| last - self.matched < lacked);
         fewer && self.matched > 0 && !matches!(self.pace, ReplicationMode::Snapshot { .. })
     }
 
-    /// The log, which ends with `last`, is cut.
+    /// Records the follower's lag behind `last` at a compaction.
     pub(crate) fn on_cut(&mut self, last: u64) {
         self.lacked = Some(last - self.matched);
     }
 
-    /// An append with `count` entries of `bytes` bytes left.
+    /// Records that an append of `count` entries and `bytes` bytes was sent.
     pub(crate) fn on_sent(&mut self, count: u64, bytes: usize, commit: u64) {
         self.commit_sent = commit;
         match &mut self.pace {
@@ -187,20 +186,20 @@ impl Progress {
         }
     }
 
-    /// A heartbeat left that carried this commit index.
+    /// Records the commit index sent in a heartbeat.
     pub(crate) fn on_commit_sent(&mut self, commit: u64) {
         self.commit_sent = self.commit_sent.max(commit);
     }
 
-    /// Whether telling it of `committed` now, in an append of its own, could raise its commit index. Not while entries are on their
-    /// way to it: its answer to them is the time to tell it, or the next entries will.
+    /// Whether an empty append could advance the follower's commit index. False while entries are in flight: the commit index is
+    /// then sent after their acknowledgement or with the next entries.
     pub(crate) fn can_learn_commit(&self, committed: u64) -> bool {
         committed > self.commit_sent && self.commit_sent < self.next - 1 && self.inflight.is_empty()
     }
 
-    /// It holds everything up to `upto`. True if that is news.
+    /// Records an acknowledgement up to `upto`. Returns true if the match index advanced.
     ///
-    /// `base` is what our log begins after: a follower in need of a snapshot that reached it by other means goes on from the log.
+    /// `base` is the leader's last compacted index. A follower that has reached it no longer needs its pending snapshot.
     pub(crate) fn on_appended(&mut self, upto: u64, base: u64) -> bool {
         let news = upto > self.matched;
         self.doubted = false;
@@ -209,10 +208,9 @@ impl Progress {
             self.next = self.next.max(upto + 1);
         }
         match self.pace {
-            // The answer to a probe: the logs agree up to `matched`, so entries may flow. An old answer, or one that says nothing but
-            // its sender's term, is none: believed, it would send the search back to where it began, or to another snapshot.
-            // An answer below `base` does not end the probe: `next` would go back to entries that only a snapshot has (Raft §7),
-            // and one may just have been delivered.
+            // A successful probe starts pipelining. Stale and term-only responses must not, as they would restart the search or
+            // trigger another snapshot. Neither must a response below `base`: `next` would move back to compacted entries (Raft
+            // §7), although a snapshot may just have been delivered.
             ReplicationMode::Probe { .. } if (news && upto >= base) || upto + 1 == self.next => self.replicate(),
             ReplicationMode::Snapshot { .. } if news && self.matched >= base => self.replicate(),
             ReplicationMode::Replicate => self.free(upto),
@@ -221,20 +219,20 @@ impl Progress {
         news
     }
 
-    /// It has no entry that matches what preceded the append at `previous`; its log and ours may agree up to `conflict`, which
-    /// was found by term. `tells`: it would have said if it were another process than before.
+    /// Handles the rejection of an append at `previous`. The logs may match up to `conflict`, which was found by term.
+    /// `reports_restarts` is true if the follower sends an incarnation number.
     pub(crate) fn on_refused(&mut self, previous: u64, conflict: u64, tells: bool) -> RefusalOutcome {
         match self.pace {
             ReplicationMode::Snapshot { .. } => RefusalOutcome::Stale,
             ReplicationMode::Replicate if previous <= self.matched => RefusalOutcome::Stale,
             ReplicationMode::Replicate => {
-                // Some append got lost on the way; what is matched stays matched.
+                // An append was lost. The match index remains valid.
                 self.probe();
                 RefusalOutcome::Retry
             }
-            // A probe is the only append on its way: other refusals are old.
+            // Only one probe is in flight, so any other rejection is stale.
             ReplicationMode::Probe { .. } if previous != self.next - 1 => RefusalOutcome::Stale,
-            // The same process cannot have lost what it confirmed: the answer is an old one, however often it comes.
+            // Without a restart, the follower cannot have lost acknowledged entries, so even a repeated rejection is stale.
             ReplicationMode::Probe { .. } if previous <= self.matched && tells => RefusalOutcome::Stale,
             ReplicationMode::Probe { .. } if previous <= self.matched => {
                 if !self.doubted {
@@ -253,8 +251,8 @@ impl Progress {
         }
     }
 
-    /// The link was lost, and with it probably what was on its way. A search for where the logs agree goes on where it was; the
-    /// end of a snapshot's transfer will be told.
+    /// Assumes that in-flight appends were lost with the link. Probing resumes at the same index; a snapshot transfer reports its
+    /// result separately.
     pub(crate) fn on_disconnected(&mut self) {
         match self.pace {
             ReplicationMode::Replicate => self.probe(),
@@ -263,28 +261,27 @@ impl Progress {
         }
     }
 
-    /// Asks anew where the logs agree, beginning after what is known to match.
+    /// Starts probing after the last known match.
     fn probe(&mut self) {
         let floor = match self.pace {
-            // A snapshot that may have arrived; if it did not, the probe after it will be refused and lead back here.
+            // Assume that the snapshot arrived. If not, the probe is rejected and another snapshot is sent.
             ReplicationMode::Snapshot { index } => index,
             ReplicationMode::Probe { .. } | ReplicationMode::Replicate => 0,
         };
         self.restart(ReplicationMode::Probe { waiting: false }, self.matched.max(floor) + 1);
     }
 
-    /// Another process answers for this follower: it may have lost its disk. That it was heard stays true, or a leader would find
-    /// in the midst of a step that the time to step down has passed.
+    /// Resets the progress of a restarted follower, which may have lost its disk. The last contact is kept; otherwise the Check
+    /// Quorum deadline could move into the past in the middle of a step.
     pub(crate) fn forget(&mut self, last: u64) {
         *self = Progress { heard: self.heard, counted: self.counted, ..Progress::new(last) };
     }
 
-    /// A snapshot up to `index` is on its way.
+    /// Records that a snapshot at `index` is being sent.
     pub(crate) fn snapshot(&mut self, index: u64) {
         self.restart(ReplicationMode::Snapshot { index }, index.max(self.matched) + 1);
     }
 
-    /// The snapshot's transfer ended.
     pub(crate) fn on_snapshot_sent(&mut self, delivered: bool) {
         if !matches!(self.pace, ReplicationMode::Snapshot { .. }) {
             return;
@@ -294,7 +291,7 @@ impl Progress {
         } else {
             self.probe();
         }
-        // Either way wait: for its answer to the snapshot, or for a heartbeat before the next attempt.
+        // Wait for the snapshot's acknowledgement or, after a failure, for a heartbeat response before retrying.
         self.pace = ReplicationMode::Probe { waiting: true };
     }
 
@@ -356,7 +353,7 @@ mod tests {
             assert_eq!(progress.on_refused(7, 3, true), RefusalOutcome::Stale);
         }
         assert_eq!(progress.matched(), 7);
-        // Who does not say which process it is may have lost its disk, and is believed the second time.
+        // A follower without an incarnation number may have lost its disk, so its second rejection is trusted.
         assert_eq!(progress.on_refused(7, 3, false), RefusalOutcome::Doubted);
         assert_eq!(progress.on_refused(7, 3, false), RefusalOutcome::Lost);
         assert_eq!(progress.matched(), 0);
@@ -376,7 +373,7 @@ mod tests {
         assert_eq!((progress.matched(), progress.next()), (0, 10));
         progress.on_sent(2, 20, 0);
         assert!(progress.is_paused());
-        assert_eq!(progress.next(), 10, "it is sent again until it is answered");
+        assert_eq!(progress.next(), 10, "the probe is repeated until acknowledged");
         progress.resume();
         assert!(!progress.is_paused());
         progress.on_sent(2, 20, 0);
@@ -391,18 +388,18 @@ mod tests {
             progress.on_sent(1, 10, 0);
         }
         assert!(progress.is_full(3, 1_000) && progress.is_full(9, 30) && !progress.is_full(4, 31));
-        assert!(!progress.is_paused(), "an empty append may still ask where it stands");
+        assert!(!progress.is_paused(), "empty appends are still allowed");
         progress.on_appended(2, 0);
         assert_eq!(progress.inflight(), 1);
         assert!(!progress.is_full(3, 1_000));
-        // An empty append takes no room.
+        // An empty append does not count toward the window.
         progress.on_sent(0, 0, 0);
         assert_eq!((progress.inflight(), progress.next()), (1, 4));
     }
 
     #[test]
     fn refusals_move_next_back_unless_they_are_old() {
-        // (pace and state before, refused, conflict, verdict, next after)
+        // (initial progress, rejected index, conflict index, expected outcome, expected next)
         let cases = [
             (replicating(5, 10), 5, 5, RefusalOutcome::Stale, 10),
             (replicating(5, 10), 4, 4, RefusalOutcome::Stale, 10),
@@ -418,8 +415,8 @@ mod tests {
         ];
         for (mut progress, refused, conflict, verdict, next) in cases {
             let before = progress.clone();
-            assert_eq!(progress.on_refused(refused, conflict, false), verdict, "{refused} by {before:?}");
-            assert_eq!(progress.next(), next, "{refused} by {before:?}");
+            assert_eq!(progress.on_refused(refused, conflict, false), verdict, "rejection at {refused} with {before:?}");
+            assert_eq!(progress.next(), next, "rejection at {refused} with {before:?}");
         }
     }
 
@@ -430,7 +427,7 @@ mod tests {
         assert_eq!(progress.matched(), 9);
         assert_eq!(progress.on_refused(9, 3, false), RefusalOutcome::Lost);
         assert_eq!((progress.matched(), progress.next()), (0, 4));
-        // An answer in between says that the refusal was old.
+        // A subsequent acknowledgement shows that the rejection was stale.
         let mut progress = probing(9, 10);
         assert_eq!(progress.on_refused(9, 3, false), RefusalOutcome::Doubted);
         progress.on_appended(9, 0);
@@ -448,12 +445,12 @@ mod tests {
         failed.snapshot(20);
         failed.on_snapshot_sent(false);
         assert_eq!((failed.pace(), failed.next()), (ReplicationMode::Probe { waiting: true }, 1));
-        // It reached the log by other means: no matter which snapshot that was.
+        // The follower reached the log base by other means, so the pending snapshot is irrelevant.
         let mut caught_up = probing(0, 3);
         caught_up.snapshot(20);
         assert!(caught_up.on_appended(15, 10));
         assert_eq!((caught_up.pace(), caught_up.next()), (ReplicationMode::Replicate, 16));
-        // Not far enough for the log to go on from.
+        // The follower is still behind the log base.
         let mut behind = probing(0, 3);
         behind.snapshot(20);
         behind.on_appended(5, 10);
@@ -476,9 +473,9 @@ mod tests {
         let mut progress = replicating(5, 6);
         assert!(progress.can_learn_commit(3));
         progress.on_sent(0, 0, 5);
-        assert!(!progress.can_learn_commit(9), "it holds nothing beyond 5");
+        assert!(!progress.can_learn_commit(9), "the follower has no entries after 5");
         progress.on_sent(2, 2, 5);
-        assert!(!progress.can_learn_commit(7), "entries are on their way");
+        assert!(!progress.can_learn_commit(7), "entries are in flight");
         progress.on_appended(7, 0);
         assert!(progress.can_learn_commit(6) && !progress.can_learn_commit(5));
     }

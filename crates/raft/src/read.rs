@@ -1,16 +1,18 @@
 //! Linearizable reads (Raft thesis §6.4).
 //!
 //! ```text
-//!   read ──▶ waiting ──▶ asked (one open question at a time) ──▶ confirmed at an index ──▶ applied ──▶ ReadReady
+//!   read ──▶ waiting ──▶ in flight (one request at a time) ──▶ confirmed at an index ──▶ applied ──▶ ReadReady
 //! ```
 //!
-//! A leader asks itself: it takes its commit index, and sends a heartbeat with a context that no other attempt has; when a quorum
-//! echoes it, nobody else can have led when the read arrived, so the index covers all that was committed then. A leader must have
-//! committed an entry of its own term first: before, its commit index may lag behind what earlier leaders committed. While one round
-//! is open, later reads wait for the next. A follower asks the leader, and asks another one anew. If no answer comes it repeats the same
-//! question: an answer to any asking is one to all, however far away the leader is.
+//! The leader records its commit index and sends a heartbeat with a unique context. Once a quorum echoes the context, there
+//! cannot have been another leader when the read arrived, so the index covers everything committed by then. The leader must first
+//! commit an entry in its own term, or its commit index could lag behind those of earlier leaders. Reads that arrive during a
+//! round wait for the next one.
 //!
-//! With lease reads the round is spared while a quorum is known to refuse votes: see [`crate::lease`].
+//! A follower sends a ReadIndex request to the leader, and a new request if the leader changes. Retries reuse the context, so a
+//! response to any attempt is accepted, regardless of latency.
+//!
+//! Lease reads skip the round while a quorum is known to reject votes: see [`crate::lease`].
 
 use crate::mutant::Mutant;
 use crate::{Body, Decision, Raft};
@@ -21,27 +23,25 @@ use consensus::{DropReason, Dropped, Instant, NodeId, Output, ReadId, SmallSet};
 use core::mem;
 use core::time::Duration;
 
-/// The most reads that wait here.
+/// Maximum number of pending local reads.
 const READS_MAX: usize = 1 << 16;
-/// The most questions of followers that wait here.
+/// Maximum number of queued ReadIndex requests from followers.
 const QUESTIONS_MAX: usize = 1 << 12;
-/// The longest context of such a question. etcd's have 8 bytes.
+/// Maximum size of a ReadIndex context. etcd uses 8 bytes.
 const CONTEXT_BYTES_MAX: usize = 1 << 10;
-/// A question without an answer is asked again after so many heartbeat intervals (etcd: 500 ms).
+/// ReadIndex retry interval, in heartbeat intervals (etcd: 500 ms).
 pub(crate) const HEARTBEATS_TO_ASK_AGAIN: u32 = 5;
 
-/// This member's own pending reads.
 #[derive(Clone, Debug)]
 pub(crate) struct OwnPendingReads {
-    /// In nobody's question yet.
+    /// Reads not yet assigned to a request or round.
     waiting: Vec<ReadId>,
-    /// Asked of a leader.
     asked: Option<SentReadIndexRequest>,
-    /// Until this index is applied.
+    /// Confirmed reads, keyed by the index that must be applied first.
     confirmed: BTreeMap<u64, Vec<ReadId>>,
-    /// How many there are in all, a leader's open round included.
+    /// Total number of reads, including those in a leader's current round.
     count: usize,
-    /// Counts questions, from a random start: no context is used twice, not even after a restart.
+    /// Counter for contexts. It starts at a random value, so that contexts are not reused after a restart.
     attempts: u64,
 }
 
@@ -56,14 +56,14 @@ struct SentReadIndexRequest {
 /// A leader's ReadIndex rounds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadIndexRounds {
-    /// Followers' questions that wait for the next round.
+    /// Follower requests queued for the next round.
     waiting: Vec<(NodeId, Bytes)>,
     open: Option<ReadIndexRound>,
-    /// Heartbeats by context, and when each was first sent. Kept for lease reads only.
+    /// Context and first send time of recent heartbeats. Used only for lease reads.
     beats: VecDeque<(Bytes, Instant)>,
 }
 
-/// One ReadIndex round: the leader asks a quorum to confirm that it still leads.
+/// One ReadIndex round, in which a quorum confirms the leader's leadership.
 #[derive(Clone, Debug)]
 struct ReadIndexRound {
     context: Bytes,
@@ -78,12 +78,12 @@ impl OwnPendingReads {
         OwnPendingReads { waiting: Vec::new(), asked: None, confirmed: BTreeMap::new(), count: 0, attempts }
     }
 
-    /// When to ask again.
+    /// The time at which to retry the request in flight.
     pub(crate) fn deadline(&self, heartbeat_interval: Duration) -> Instant {
         self.asked.as_ref().map_or(Instant::NEVER, |asked| asked.since + heartbeat_interval * HEARTBEATS_TO_ASK_AGAIN)
     }
 
-    /// What was asked will not be answered: it waits again, before what came later.
+    /// Cancels the request in flight, and returns its reads to the front of the queue.
     pub(crate) fn withdraw(&mut self) {
         if let Some(mut asked) = self.asked.take() {
             asked.reads.append(&mut self.waiting);
@@ -91,13 +91,13 @@ impl OwnPendingReads {
         }
     }
 
-    /// The same for the reads of a round.
+    /// Returns the reads of an abandoned round to the front of the queue.
     fn give_back(&mut self, mut reads: Vec<ReadId>) {
         reads.append(&mut self.waiting);
         self.waiting = reads;
     }
 
-    /// Takes what may be answered now.
+    /// Removes and returns the reads whose index has been applied.
     fn ready(&mut self, applied: u64) -> Vec<ReadId> {
         let mut ready = Vec::new();
         while let Some(first) = self.confirmed.first_entry().filter(|first| *first.key() <= applied) {
@@ -109,30 +109,29 @@ impl OwnPendingReads {
 
     fn confirm(&mut self, index: u64, reads: Vec<ReadId>) {
         if !reads.is_empty() {
-            // Each waits for its own: what a leader says of one read spoils no other.
+            // Each batch waits only for its own index, so a bogus index cannot block other reads.
             self.confirmed.entry(index).or_default().extend(reads);
         }
     }
 }
 
 impl ReadIndexRounds {
-    /// What the next heartbeat is to carry.
+    /// The context for the next heartbeat.
     pub(crate) fn context(&self) -> Option<&Bytes> {
         self.open.as_ref().map(|round| &round.context)
     }
 
-    /// A heartbeat with this context leaves.
     pub(crate) fn on_beat(&mut self, context: &Bytes, now: Instant, keep: Duration) {
         while self.beats.front().is_some_and(|(_, sent)| now.since(*sent) > keep) {
             self.beats.pop_front();
         }
-        // Sent again, it counts from the first time: an answer does not say which sending it answers.
+        // Keep the first send time of a repeated context, since a response could be to any of its heartbeats.
         if self.beats.iter().all(|(known, _)| known != context) {
             self.beats.push_back((context.clone(), now));
         }
     }
 
-    /// A follower is gone, and nobody waits for the answers to its questions.
+    /// Drops the requests of a removed follower.
     pub(crate) fn forget(&mut self, gone: NodeId) {
         self.waiting.retain(|(from, _)| *from != gone);
         if let Some(round) = &mut self.open {
@@ -140,7 +139,7 @@ impl ReadIndexRounds {
         }
     }
 
-    /// When the heartbeat with this context was first sent.
+    /// Time at which a heartbeat with this context was first sent.
     pub(crate) fn beat_sent(&self, context: &Bytes) -> Option<Instant> {
         self.beats.iter().find(|(known, _)| known == context).map(|&(_, sent)| sent)
     }
@@ -157,23 +156,23 @@ impl Raft {
         self.reads.waiting.push(id);
     }
 
-    /// A follower's clients want to read.
+    /// Queues a follower's ReadIndex request.
     pub(crate) fn on_read_index(&mut self, from: NodeId, context: Bytes) {
         let Some(leading) = self.role.leading_mut() else {
-            // It will ask again.
+            // The follower will retry.
             self.explain(Decision::NotLeader { from, what: "read" });
             return;
         };
         if !leading.progress.contains_key(&from) {
-            self.explain(Decision::Nonsense { from, what: "it reads, but is no member" });
+            self.explain(Decision::Nonsense { from, what: "ReadIndex request from a non-member" });
             return;
         }
         if context.len() > CONTEXT_BYTES_MAX {
-            self.explain(Decision::Nonsense { from, what: "its read has too long a context" });
+            self.explain(Decision::Nonsense { from, what: "ReadIndex context is too long" });
             return;
         }
         if leading.rounds.waiting.len() >= QUESTIONS_MAX {
-            self.explain(Decision::Nonsense { from, what: "too many reads wait already" });
+            self.explain(Decision::Nonsense { from, what: "too many pending ReadIndex requests" });
             return;
         }
         if !leading.rounds.waiting.contains(&(from, context.clone())) {
@@ -181,16 +180,16 @@ impl Raft {
         }
     }
 
-    /// The leader confirmed what this member asked.
+    /// Handles the leader's ReadIndex response.
     pub(crate) fn on_read_index_ready(&mut self, context: &Bytes, index: u64) {
         match self.reads.asked.take() {
             Some(asked) if asked.context == *context => self.reads.confirm(index, asked.reads),
-            // The answer of an earlier leader: its reads have been asked anew.
+            // Stale response from an earlier leader. Its reads have been resubmitted.
             other => self.reads.asked = other,
         }
     }
 
-    /// A member echoed a heartbeat's context.
+    /// Counts a heartbeat response toward the current round.
     pub(crate) fn on_context_echoed(&mut self, from: NodeId, context: &Bytes) {
         let Some(leading) = self.role.leading_mut() else { return };
         let Some(round) = &mut leading.rounds.open else { return };
@@ -200,7 +199,7 @@ impl Raft {
         }
     }
 
-    /// Moves reads along, as far as they can go now.
+    /// Starts a round or sends a ReadIndex request for the waiting reads, if possible.
     pub(crate) fn advance_reads(&mut self) {
         if self.role.leading().is_some() {
             self.open_round();
@@ -209,14 +208,14 @@ impl Raft {
         }
     }
 
-    /// Emits what may be answered now.
+    /// Emits `ReadReady` for the reads that can now be served.
     pub(crate) fn release_reads(&mut self) {
         for id in self.reads.ready(self.applied) {
             self.out.push(Output::ReadReady { id });
         }
     }
 
-    /// Leadership is lost: this member's own reads wait for the next leader; followers ask again by themselves.
+    /// Requeues local reads for the next leader when leadership is lost. Followers retry their own requests.
     pub(crate) fn abandon_rounds(&mut self) {
         let Some(leading) = self.role.leading_mut() else { return };
         let rounds = mem::take(&mut leading.rounds);
@@ -262,7 +261,7 @@ impl Raft {
         if leading.rounds.open.is_some() || !wanted {
             return;
         }
-        // Only a leader that committed in its own term knows what is committed (thesis §6.4, step 1).
+        // The commit index is current only after the leader has committed an entry in its term (thesis §6.4, step 1).
         if !own_term && !self.config.is_bent(Mutant::ReadIndexBeforeFirstCommit) {
             return;
         }
@@ -282,7 +281,8 @@ impl Raft {
         self.send_heartbeats();
     }
 
-    /// Answers the open round if a quorum has, or if the lease stands in for one. True if no round is open any more.
+    /// Completes the current round if a quorum has acknowledged it or the lease is valid. Returns true if no round remains in
+    /// flight.
     pub(crate) fn close_round(&mut self) -> bool {
         let leased = self.lease_until().is_some_and(|until| self.now < until);
         let id = self.id();
@@ -299,7 +299,7 @@ impl Raft {
         true
     }
 
-    /// A context that no member has used or will use: who asks, and the number of the attempt.
+    /// Returns a globally unique context: the member id followed by a counter.
     pub(crate) fn unique_context(&mut self) -> Bytes {
         self.reads.attempts = self.reads.attempts.wrapping_add(1);
         let mut context = Vec::with_capacity(16);

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use consensus::{Append, DropReason, Dropped, Entry, EntryKind, FetchRecipient, NodeId, Position};
 
 impl Raft {
-    /// Clients' commands, encoded. They become one change of the log, and one append to each follower that can take it.
+    /// Proposes encoded commands as one log write, and one append to each follower that can accept it.
     pub(crate) fn on_propose(&mut self, commands: Vec<Bytes>) {
         match self.refuses_proposals() {
             Some(reason) => self.decline(Dropped::Proposal, reason),
@@ -18,7 +18,7 @@ impl Raft {
         }
     }
 
-    /// Why nothing may be proposed here now.
+    /// Returns `None` if proposals are currently accepted.
     pub(crate) fn refuses_proposals(&self) -> Option<DropReason> {
         match self.role.leading() {
             None if self.leader().is_none() => Some(DropReason::NoLeader),
@@ -29,8 +29,7 @@ impl Raft {
         }
     }
 
-    /// Appends entries of this leader's term, and sends them before they are synced here: its own disk is only one of the quorum's
-    /// (thesis §10.2.1).
+    /// Appends entries in the current term, and replicates them in parallel with the local fsync (thesis §10.2.1).
     pub(crate) fn append_own(&mut self, kind: EntryKind, data: Vec<Bytes>) {
         let after = self.history.last();
         let bytes: usize = data.iter().map(Bytes::len).sum();
@@ -50,11 +49,11 @@ impl Raft {
         self.advance_commit();
     }
 
-    /// Changes the log in memory, and has it made durable.
+    /// Updates the in-memory log and schedules the write.
     pub(crate) fn extend_log(&mut self, after: Position, entries: Vec<Entry>) {
         let cut = after.index < self.history.last().index;
         if cut {
-            assert!(after.index >= self.committed, "committed entries are never cut: {after} is before {}", self.committed);
+            assert!(after.index >= self.committed, "cannot truncate committed entries: {after} is before commit index {}", self.committed);
             self.history.truncate(after.index);
             self.cache.truncate(after.index);
         }
@@ -66,7 +65,6 @@ impl Raft {
         self.disk.on_append(Append { after, entries }, cut);
     }
 
-    /// A heartbeat is due.
     pub(crate) fn on_heartbeat_due(&mut self) {
         let next = self.now + self.config.heartbeat_interval;
         if let Some(leading) = self.role.leading_mut() {
@@ -75,7 +73,7 @@ impl Raft {
         self.send_heartbeats();
     }
 
-    /// Says to all that it leads. Carries the open read round's context, if there is one.
+    /// Broadcasts a heartbeat, with the context of the current ReadIndex round if there is one.
     pub(crate) fn send_heartbeats(&mut self) {
         let open = self.role.leading().and_then(|leading| leading.rounds.context().cloned());
         let context = match open {
@@ -89,14 +87,13 @@ impl Raft {
         }
         for peer in self.followers() {
             let Some(progress) = self.role.leading_mut().and_then(|leading| leading.progress.get_mut(&peer)) else { continue };
-            // Never more than is known to match: what follows may be another leader's (§5.3).
+            // Cap the commit index at the match index: the follower's later entries may be from another leader (§5.3).
             let commit = self.committed.min(progress.matched());
             progress.on_commit_sent(commit);
             self.send(peer, Body::Heartbeat { commit, context: context.clone() });
         }
     }
 
-    /// A follower answered a heartbeat.
     pub(crate) fn on_heartbeat_ack(&mut self, from: NodeId, context: &Bytes) {
         let last = self.history.last().index;
         let now = self.now;
@@ -109,7 +106,7 @@ impl Raft {
         {
             progress.on_beat_answered(sent);
         }
-        // It lacks something that may have been lost on the way: send it, or, with a full window, ask where it stands.
+        // Appends may have been lost. Send the missing entries, or an empty append if the window is full.
         if progress.matched() < last || matches!(progress.pace(), ReplicationMode::Probe { .. }) {
             self.replicate(from, true);
         }
@@ -118,13 +115,13 @@ impl Raft {
         }
     }
 
-    /// A follower holds everything up to `upto`.
+    /// Handles a follower's acknowledgement up to `upto`.
     pub(crate) fn on_appended(&mut self, from: NodeId, upto: u64) {
         let (last, base, now) = (self.history.last().index, self.history.base().index, self.now);
         let Some(leading) = self.role.leading_mut() else { return };
         let Some(progress) = leading.progress.get_mut(&from) else { return };
         if upto > last {
-            self.explain(Decision::Nonsense { from, what: "it holds more than was ever sent" });
+            self.explain(Decision::Nonsense { from, what: "acknowledged index is beyond the end of the leader's log" });
             return;
         }
         progress.on_heard(now);
@@ -137,11 +134,11 @@ impl Raft {
         self.advance_transfer();
     }
 
-    /// A follower's log does not match at `previous`; `hint` is the end of what may match.
+    /// Handles a rejected append at `previous`. `hint` is the follower's last entry that may match.
     pub(crate) fn on_refused(&mut self, from: NodeId, previous: u64, hint: Position) {
         let now = self.now;
-        // Of our own log, what has at most the hint's term: everything after it has a term that the follower's log cannot have
-        // there. So a probe skips a whole term on each side (end of §5.3). A hint without a term says only where that log ends.
+        // Our entries with a term above the hint's cannot match, so each probe skips a whole term on both sides (end of §5.3). A
+        // hint without a term only gives the end of the follower's log.
         let conflict = if hint.epoch > 0 { self.history.agree_by_term(hint.index, hint.epoch).index } else { hint.index };
         let conflict = conflict.min(self.history.last().index);
         let tells = self.incarnations.get(&from).is_some_and(|&known| known != 0);
@@ -157,9 +154,9 @@ impl Raft {
         self.replicate(from, true);
     }
 
-    /// A link to a follower stands (again).
     pub(crate) fn on_follower_connected(&mut self, peer: NodeId, incarnation: u64) {
-        // A peer that does not say leaves what was known. One whose process was not known yet may have been another before.
+        // Incarnation 0 is unknown and leaves the progress unchanged. The first known incarnation may follow a restart, so treat
+        // it as one.
         let other_process = incarnation != 0 && self.incarnations.insert(peer, incarnation) != Some(incarnation);
         let last = self.history.last().index;
         let Some(progress) = self.follower(peer) else { return };
@@ -170,14 +167,14 @@ impl Raft {
         self.replicate(peer, true);
     }
 
-    /// The link to a follower is gone.
     pub(crate) fn on_follower_disconnected(&mut self, peer: NodeId) {
         if let Some(progress) = self.follower(peer) {
             progress.on_disconnected();
         }
     }
 
-    /// Sends a follower what it lacks, as far as its window allows; an empty append if there is nothing and one is wanted.
+    /// Sends missing entries to a follower, up to its window. With `even_if_empty`, sends an empty append if no entries can be
+    /// sent.
     pub(crate) fn replicate(&mut self, to: NodeId, mut even_if_empty: bool) {
         loop {
             let last = self.history.last().index;
@@ -201,7 +198,7 @@ impl Raft {
                     None if self.config.is_bent(Mutant::StarvesLaggards) && self.committed < last => return,
                     None => {
                         let upto = last.min(self.cache.first() - 1);
-                        // As much as may be on its way: a disk that answers late does not slow it.
+                        // Read ahead a full window, so that disk latency does not limit throughput.
                         self.fetch(FetchRecipient::Peer(to), next, upto, room);
                         return;
                     }
@@ -215,7 +212,7 @@ impl Raft {
         }
     }
 
-    /// Entries that a follower lacks were read from the log: they leave in messages of the usual size.
+    /// Sends fetched entries to a follower, split by the message size limit.
     pub(crate) fn on_fetched_for_peer(&mut self, peer: NodeId, entries: Vec<Entry>) {
         let mut entries = entries.into_iter().peekable();
         let mut sent = false;
@@ -232,7 +229,7 @@ impl Raft {
             self.send_append(peer, message);
             sent = true;
         }
-        // Nothing was read of what the log no longer holds: the next sign of life finds out.
+        // An empty fetch means that the entries are no longer in the log. The follower's next response triggers a retry.
         if sent {
             self.replicate(peer, false);
         }
@@ -241,19 +238,19 @@ impl Raft {
     fn send_append(&mut self, to: NodeId, entries: Vec<Entry>) {
         let commit = self.committed;
         let Some(next) = self.follower(to).map(|progress| progress.next()) else { return };
-        // What precedes entries that were fetched may have been cut off since: then nothing is on its way to it.
+        // The preceding entry may have been compacted during the fetch. Nothing is sent in that case.
         let Some(previous) = self.history.position(next - 1) else { return };
         let Some(progress) = self.follower(to) else { return };
         progress.on_sent(entries.len() as u64, entries.iter().map(|entry| entry.data.len()).sum(), commit);
         self.send(to, Body::Append { previous, entries, commit });
     }
 
-    /// What this leader knows of a member.
+    /// The progress of `id`, if this member is the leader.
     pub(crate) fn follower(&mut self, id: NodeId) -> Option<&mut crate::Progress> {
         self.role.leading_mut()?.progress.get_mut(&id)
     }
 
-    /// All whom this leader sends entries, in order of id.
+    /// This leader's followers and learners, ordered by id.
     pub(crate) fn followers(&self) -> Vec<NodeId> {
         self.role.leading().map(|leading| leading.progress.keys().copied().collect()).unwrap_or_default()
     }

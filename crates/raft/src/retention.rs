@@ -1,14 +1,14 @@
 //! Retains log entries for followers that are catching up, although this member no longer needs them.
 //!
-//! Were it cut before a follower has come to the end, that one would need a snapshot, and perhaps another one when it has this one, and so
-//! on for as long as more is written than is kept. So two kinds of followers are waited for:
+//! Compacting too early forces a follower to take a snapshot, and possibly one after another for as long as writes outpace
+//! retention. Compaction therefore waits for two kinds of follower:
 //!
-//! - One that is being sent a snapshot, or has just been. The end of the transfer, which is always told, bounds it: at once if it failed,
-//!   `catching_up` later if not (etcd's inflightSnapshots and releaseDelayAfterSnapshot).
-//! - One that is sent entries and gains: from each cut to the next it lacks less. So the log never holds more than it did when that
-//!   follower came, and what was written between two cuts.
+//! - A follower that is receiving, or has just received, a snapshot. The driver always reports the end of the transfer. Retention
+//!   ends immediately on failure, and after `catching_up` on success (etcd's inflightSnapshots and releaseDelayAfterSnapshot).
+//! - A follower whose lag shrinks from one compaction to the next. The log is then bounded by its size when the follower started
+//!   to catch up, plus the writes between two compactions.
 //!
-//! A follower that is gone or stands still holds nothing, nor does one that is too slow: it gets a snapshot.
+//! A follower that is down, paused or too slow does not delay compaction, and gets a snapshot instead.
 
 use crate::Raft;
 use crate::mutant::Mutant;
@@ -17,13 +17,13 @@ use consensus::Instant;
 /// Keeps the log entries that follow a snapshot sent to a peer.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotLogPin {
-    /// At most what the snapshot covers.
+    /// At most the snapshot's index.
     pub(crate) after: u64,
     pub(crate) until: Instant,
 }
 
 impl Raft {
-    /// What follows this entry is still needed by others.
+    /// The index after which followers still need the log.
     pub(crate) fn needed_after(&self) -> u64 {
         if self.config.is_bent(Mutant::CutsAheadOfReceivers) {
             return u64::MAX;
@@ -38,7 +38,7 @@ impl Raft {
         sent.chain(gaining).min().unwrap_or(u64::MAX)
     }
 
-    /// Called when the log is cut. A follower that lacks fewer entries at the next cut is catching up.
+    /// Records each follower's lag at a compaction. A follower with less lag at the next one is catching up.
     pub(crate) fn compare_at_next_cut(&mut self) {
         self.holds.retain(|_, hold| hold.until > self.now);
         let last = self.history.last().index;

@@ -12,13 +12,12 @@ use consensus::{Instant, NodeId, Position, SmallMap, Ticket};
 pub(crate) enum Role {
     /// Follows a leader, or waits for one.
     Follower(FollowerState),
-    /// Asks whether it could win (thesis §9.6).
+    /// Requests pre-votes (thesis §9.6).
     PreCandidate(PreCandidacy),
-    /// Asks for votes.
+    /// Requests votes.
     Candidate(Candidacy),
-    /// Leads.
     Leader(Box<LeaderState>),
-    /// Receives the log but is never counted, and never stands.
+    /// Receives the log, but never campaigns or counts toward a quorum.
     Learner(FollowerState),
 }
 
@@ -26,31 +25,30 @@ pub(crate) enum Role {
 #[derive(Clone, Debug)]
 pub(crate) struct FollowerState {
     pub(crate) leader: Option<NodeId>,
-    /// When a leader was last heard; before the first, since when this member follows.
+    /// Time of the last leader contact or, before any, of becoming a follower.
     pub(crate) heard: Instant,
-    /// When to stand.
+    /// Election deadline.
     pub(crate) election_at: Instant,
-    /// What to say then about why, if more is known than silence.
+    /// The reason to report for the next campaign, if more specific than a timeout.
     pub(crate) why: Option<CampaignReason>,
-    /// The leader is no voter any more: it hands over, or is gone already.
+    /// The leader is no longer a voter: it is transferring leadership or has already left.
     pub(crate) leader_leaves: bool,
-    /// It would have stood, but for a change of the members that it has to apply first.
     pub(crate) put_off: Option<DeferredCandidacy>,
-    /// Pre-vote requests that wait for the leader's lease to end, or for its link to be refused.
+    /// Pre-vote requests deferred until the leader's lease expires or its address refuses connections.
     pub(crate) kept: SmallMap<NodeId, DeferredPreVote>,
 }
 
-/// A candidacy that waits until a change of the members is applied.
+/// A campaign that is deferred until a membership change is applied.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DeferredCandidacy {
     pub(crate) why: CampaignReason,
-    /// The leader told it to stand.
+    /// Whether the campaign is part of a leadership transfer.
     pub(crate) transfer: bool,
-    /// Then it is void.
+    /// Expiry time.
     pub(crate) until: Instant,
 }
 
-/// A pre-vote request that is not answered yet.
+/// A pre-vote request whose response is deferred.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DeferredPreVote {
     pub(crate) term: u64,
@@ -58,12 +56,12 @@ pub(crate) struct DeferredPreVote {
     pub(crate) since: Instant,
 }
 
-/// The state of a pre-candidate. It follows nobody, so it holds no lease against others.
+/// The state of a pre-candidate. It has no leader, so no lease keeps it from voting.
 #[derive(Clone, Debug)]
 pub(crate) struct PreCandidacy {
     pub(crate) since: Instant,
     pub(crate) answers: BTreeMap<NodeId, bool>,
-    /// When to try again.
+    /// Deadline for restarting the campaign.
     pub(crate) election_at: Instant,
 }
 
@@ -71,11 +69,11 @@ pub(crate) struct PreCandidacy {
 #[derive(Clone, Debug)]
 pub(crate) struct Candidacy {
     pub(crate) answers: BTreeMap<NodeId, bool>,
-    /// Its own vote counts once this is synced.
+    /// The write that must be durable before the candidate's own vote counts.
     pub(crate) own_vote: Ticket,
-    /// The leader told it to stand.
+    /// Whether the campaign is part of a leadership transfer.
     pub(crate) transfer: bool,
-    /// When to try again.
+    /// Deadline for restarting the campaign.
     pub(crate) election_at: Instant,
 }
 
@@ -85,24 +83,24 @@ pub(crate) struct LeaderState {
     pub(crate) since: Instant,
     /// When the next heartbeat is due.
     pub(crate) heartbeat_at: Instant,
-    /// All members but itself.
+    /// Progress of all other members.
     pub(crate) progress: SmallMap<NodeId, Progress>,
     pub(crate) rounds: ReadIndexRounds,
     pub(crate) transfer: Option<LeaderTransfer>,
-    /// The leader has told a peer to campaign at once. The peer may do so at any time in this term, so the leader has no lease any more.
+    /// Set once `TimeoutNow` is sent. The target may then campaign at any time in this term, so the lease is no longer valid.
     pub(crate) lease_forgone: bool,
-    /// It has tried to hand over because the write up to here was open for too long.
+    /// Last index of the stalled write that has already triggered a transfer attempt.
     pub(crate) hands_over: Option<u64>,
     pub(crate) uncommitted: UncommittedBytes,
-    /// No change of the members is taken before this entry is applied.
+    /// Membership changes are rejected until this index is applied.
     pub(crate) change_at: u64,
-    /// The entry for which one was last told to wait.
+    /// The index last reported in `Decision::ChangeWaits`.
     pub(crate) change_awaited: u64,
-    /// No voter any more, it has tried to hand over to this one.
+    /// The last transfer target tried since this leader stopped being a voter.
     pub(crate) left_to: Option<NodeId>,
 }
 
-/// Proposals that are not committed yet, in bytes.
+/// Tracks the size of uncommitted proposals.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UncommittedBytes {
     /// (last index of a proposal, its bytes).
@@ -132,7 +130,7 @@ impl UncommittedBytes {
 }
 
 impl Role {
-    /// What others may know of it.
+    /// The role without its internal state.
     pub(crate) fn public(&self) -> consensus::Role {
         match self {
             Role::Follower(following) => consensus::Role::Follower { leader: following.leader },
@@ -143,7 +141,7 @@ impl Role {
         }
     }
 
-    /// The state of who follows, in either way.
+    /// The state of a follower or learner.
     pub(crate) fn following(&self) -> Option<&FollowerState> {
         match self {
             Role::Follower(following) | Role::Learner(following) => Some(following),
@@ -151,7 +149,6 @@ impl Role {
         }
     }
 
-    /// The same, to change.
     pub(crate) fn following_mut(&mut self) -> Option<&mut FollowerState> {
         match self {
             Role::Follower(following) | Role::Learner(following) => Some(following),
@@ -159,7 +156,6 @@ impl Role {
         }
     }
 
-    /// The state of a leader.
     pub(crate) fn leading(&self) -> Option<&LeaderState> {
         match self {
             Role::Leader(leading) => Some(leading),
@@ -167,7 +163,6 @@ impl Role {
         }
     }
 
-    /// The same, to change.
     pub(crate) fn leading_mut(&mut self) -> Option<&mut LeaderState> {
         match self {
             Role::Leader(leading) => Some(leading),

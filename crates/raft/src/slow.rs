@@ -1,13 +1,13 @@
-//! Handles a slow disk on this member.
+//! Transfers leadership if the leader's disk is slow.
 //!
-//! No timer waits for the disk: a leader whose log write hangs would say "I lead" and write nothing. Only a comparison shows whether another
-//! member would do better. Where all disks are slow (a shared volume, a backup at night) the leader stays, however slow they are; where a quorum of
-//! the others has long synced what is still open here, it hands over to the best of them:
+//! Timers do not wait for the disk, so a leader with a stalled write would keep sending heartbeats without persisting anything. A
+//! transfer helps only if other disks are faster. If all are slow (a shared volume, a nightly backup), the leader stays. If a
+//! quorum of followers synced the entries long ago, it transfers leadership to the most up-to-date follower:
 //!
 //! ```text
-//!   opened ──────▶ a quorum of the others has it ──────────────────────▶ still open here: hands over
-//!     │◀── theirs ──▶│                                                      │
-//!     │◀──────────────── an election timeout, and thrice theirs ───────────▶│
+//!   write issued ──▶ acknowledged by a quorum of followers ──────▶ still pending locally: transfer
+//!     │◀───── T ─────▶│                                              │
+//!     │◀──────────────── max(election timeout, 3 × T) ──────────────▶│
 //! ```
 
 use crate::mutant::Mutant;
@@ -15,13 +15,13 @@ use crate::{Decision, Ineligibility, Raft, StepDownReason};
 use consensus::Instant;
 use core::time::Duration;
 
-/// So many times what it takes elsewhere, or what it took here before, is too long.
+/// A write counts as stalled after this multiple of the quorum's latency, or of the recent local latency.
 const TIMES: u32 = 3;
-/// However long the others took: so many election timeouts after they were done this member is done, too, or leaves.
+/// Maximum time, in election timeouts, that the leader's fsync may lag a quorum's before it gives up leadership.
 const TIMEOUTS: u32 = 5;
 
 impl Raft {
-    /// When this leader is to leave because of its disk, as far as is known.
+    /// The time at which this leader gives up leadership if its oldest append is still pending.
     pub(crate) fn disk_deadline(&self) -> Instant {
         let leading = self.role.leading().filter(|leading| leading.transfer.is_none() && !self.is_alone());
         let (Some(_), Some(oldest)) = (leading, self.disk.oldest_append()) else { return Instant::NEVER };
@@ -36,7 +36,7 @@ impl Raft {
         (oldest.since + timeout).max(as_slow.min(elsewhere + timeout * TIMEOUTS))
     }
 
-    /// A follower has confirmed entries: perhaps a quorum of the others has now what is still open here.
+    /// Marks the pending local writes that a quorum of followers has acknowledged.
     pub(crate) fn note_elsewhere(&mut self) {
         let Some(leading) = self.role.leading().filter(|_| self.disk.oldest_append().is_some()) else { return };
         let matched = |id| leading.progress.get(&id).map_or(0, |progress| progress.matched());
@@ -44,7 +44,7 @@ impl Raft {
         self.disk.on_elsewhere(upto, self.now);
     }
 
-    /// A leader whose own log write hangs makes room for one whose disk works. Alone it stays: nobody else could lead.
+    /// Transfers leadership, or else steps down, if a log write has stalled. A sole voter remains leader.
     pub(crate) fn check_disk(&mut self) {
         if !self.checks_quorum() || self.now <= self.disk_deadline() {
             return;
@@ -63,18 +63,18 @@ impl Raft {
         }
     }
 
-    /// How long writes take here, within reason.
+    /// Recent write latency, capped at two election timeouts.
     pub(crate) fn usual_write(&self) -> Duration {
         self.disk.usual().min(self.config.election_timeout * 2)
     }
 
-    /// Whether this member could lead now, if it won; says why not.
+    /// Whether this member is able to lead. If not, emits the reason.
     pub(crate) fn is_fit(&mut self) -> bool {
         let lasted = self.disk.open_for(self.now);
         let unfit = if self.installing.is_some() {
             Ineligibility::Installing
         } else if lasted > self.config.election_timeout.max(self.usual_write() * TIMES) {
-            // It could not vote for itself; and another unsynced vote each time out would pile up.
+            // The member could not persist its own vote, and every timeout would queue another write.
             Ineligibility::DiskStuck { lasted }
         } else {
             return true;

@@ -12,9 +12,9 @@ use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, Instant, NodeId, Output, Snapshot};
 
 impl Raft {
-    /// A snapshot of our own is durable: the log up to `cut` goes.
+    /// Compacts the log up to `compact_index` once a local snapshot is durable.
     pub(crate) fn on_snapshot_taken(&mut self, snapshot: Snapshot, cut: u64) {
-        assert!(cut <= snapshot.position.index, "the log is cut above what the snapshot covers");
+        assert!(cut <= snapshot.position.index, "compaction index exceeds the snapshot index");
         if snapshot.position.index > self.snapshot.position.index {
             self.snapshot = snapshot;
         }
@@ -26,14 +26,14 @@ impl Raft {
         }
     }
 
-    /// A follower needs entries that the log no longer holds.
+    /// Sends a snapshot to a follower that needs compacted entries.
     pub(crate) fn send_snapshot(&mut self, to: NodeId) {
         let (now, timeout) = (self.now, self.config.election_timeout);
         let base = self.history.base().index;
         let index = self.snapshot.position.index.max(base);
         let sending = self.sending.contains(&to);
         let Some(progress) = self.follower(to) else { return };
-        // Skip a silent follower: the snapshot would be sent to it again and again.
+        // Skip an unresponsive follower, or the snapshot would be resent repeatedly.
         if sending || progress.heard().is_none_or(|heard| now.since(heard) > timeout) {
             return;
         }
@@ -46,7 +46,6 @@ impl Raft {
         self.out.push(Output::SendSnapshot { to, message });
     }
 
-    /// The transfer of a snapshot ended.
     pub(crate) fn on_snapshot_sent(&mut self, to: NodeId, delivered: bool) {
         self.sending.remove(&to);
         if let Some(hold) = self.holds.get_mut(&to) {
@@ -57,7 +56,7 @@ impl Raft {
         }
     }
 
-    /// A snapshot of a member that leads, or led, is here whole.
+    /// Installs a snapshot from a current or former leader, unless it is stale or invalid.
     pub(crate) fn take_snapshot(&mut self, from: NodeId, snapshot: Snapshot) {
         let position = snapshot.position;
         if self.installing.is_some() {
@@ -65,7 +64,7 @@ impl Raft {
             return;
         }
         if position.index > self.committed && self.history.holds(position) {
-            // The entries are here: what the leader snapshotted is committed, so they are.
+            // The log already has these entries, and the snapshot proves that they are committed.
             self.commit_to(position.index);
         }
         if position.index <= self.committed {
@@ -75,15 +74,15 @@ impl Raft {
             }
             return;
         }
-        // In a configuration without this member it could never stand again, unless the log behind the snapshot takes it back. That is the case for a
-        // new member that knows no configuration with itself: a snapshot may be older than its arrival.
+        // With a configuration that excludes it, this member could never campaign again unless later entries add it. That is
+        // expected only for a joining member, whose addition may come after the snapshot.
         let comes = !self.configuration().contains(self.id());
         if snapshot.configuration.voters.is_empty() || !comes && !snapshot.configuration.contains(self.id()) {
             self.refuse_snapshot(from, position.index, DropReason::BadTarget);
             return;
         }
-        // Only heartbeats identify the leader: syncing this snapshot may have taken longer than its sender lived. But a candidate that lacks the
-        // snapshot cannot win.
+        // Only heartbeats identify the leader: the sender may have died while the snapshot was being synced. But a candidate that
+        // needs the snapshot cannot win, so it stops campaigning.
         if self.role.following().is_none() {
             self.become_follower(None);
         }
@@ -91,20 +90,19 @@ impl Raft {
         self.out.push(Output::InstallSnapshot { snapshot, entries: Vec::new() });
     }
 
-    /// A snapshot that nobody can use here.
     pub(crate) fn refuse_snapshot(&mut self, from: NodeId, index: u64, reason: DropReason) {
         self.explain(Decision::RefusedSnapshot { from, index, committed: self.committed });
         self.drop_snapshot(reason);
     }
 
-    /// A snapshot took the place of state machine and log, durably.
+    /// Called once a snapshot has durably replaced the state machine and the log.
     pub(crate) fn on_installed(&mut self, snapshot: Snapshot) {
         let position = snapshot.position;
         if self.installing.take().is_none() {
             return;
         }
-        assert!(position.index > self.committed, "installed {position}, which is older than what is committed");
-        // The snapshot's configuration and no other.
+        assert!(position.index > self.committed, "installed snapshot {position} is not ahead of the commit index");
+        // The snapshot's configuration replaces the entire membership.
         self.members = Members::One(snapshot.configuration.clone());
         self.snapshot = snapshot;
         self.history.reset(position);
@@ -115,7 +113,7 @@ impl Raft {
         self.committed = position.index;
         self.applied = position.index;
         self.applying = None;
-        // It may have become a voter by this, or a learner, or neither.
+        // The new configuration may make this member a voter, a learner or neither.
         let leader = self.leader();
         let heard = self.role.following().map(|following| following.heard);
         self.become_follower(leader);

@@ -34,7 +34,7 @@ impl Raft {
         self.role().leader(self.id())
     }
 
-    /// The position just before the log's first entry: [`Position::ZERO`], or where the log was cut.
+    /// The position just before the log's first entry: [`Position::ZERO`], or the last compacted entry.
     pub fn base(&self) -> Position {
         self.history.base()
     }
@@ -64,12 +64,12 @@ impl Raft {
         self.members.all()
     }
 
-    /// The two configurations that decide together, while there are two.
+    /// The joint configuration, if one is active.
     pub fn joint(&self) -> Option<&Joint> {
         self.members.joint()
     }
 
-    /// What this leader knows about each other member, in order of id. Empty if this member does not lead.
+    /// The replication progress of every other member, ordered by id. Empty unless this member is the leader.
     pub fn progress(&self) -> impl Iterator<Item = (NodeId, &Progress)> {
         self.role.leading().into_iter().flat_map(|leading| &leading.progress).map(|(&id, progress)| (id, progress))
     }

@@ -1,7 +1,7 @@
 //! Leadership transfer (Raft thesis §3.10).
 //!
-//! The leader takes no proposals, brings its target up to date, and tells it to stand at once. That election passes all leases:
-//! the leader wants it. If it does not happen within an election timeout the leader goes on.
+//! The leader stops accepting proposals, brings the target up to date and sends it `TimeoutNow`. The resulting election bypasses
+//! leases. If the transfer does not complete within an election timeout, the leader aborts it.
 
 use crate::{Body, Decision, Raft};
 use consensus::{DropReason, Dropped, Instant, NodeId};
@@ -10,21 +10,19 @@ use consensus::{DropReason, Dropped, Instant, NodeId};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderTransfer {
     pub(crate) to: NodeId,
-    /// When it is given up.
     pub(crate) until: Instant,
-    /// The target was told to stand.
     pub(crate) told: bool,
-    /// It was asked for here, not by another member.
+    /// Whether the transfer was requested locally rather than forwarded by a peer.
     pub(crate) local: bool,
 }
 
 impl Raft {
-    /// An operator here wants another leader.
+    /// Handles a local transfer request.
     pub(crate) fn on_transfer_wanted(&mut self, to: Option<NodeId>) {
         match (self.role.leading().is_some(), to) {
             (true, _) => self.transfer(to, true),
             (false, Some(target)) => match self.leader() {
-                // Only the leader can do it: hand the wish on, and see whether it comes true.
+                // Forward the request to the leader, and watch for the outcome.
                 Some(leader) => {
                     self.forwarded_transfer = Some((target, self.now + self.config.election_timeout));
                     self.send(leader, Body::TransferLeadership { to: target });
@@ -35,23 +33,22 @@ impl Raft {
         }
     }
 
-    /// Another member hands on such a wish.
+    /// Handles a transfer request forwarded by a peer.
     pub(crate) fn on_transfer_leadership(&mut self, from: NodeId, to: NodeId) {
         if self.role.leading().is_none() {
-            self.explain(Decision::NotLeader { from, what: "transfer of leadership" });
+            self.explain(Decision::NotLeader { from, what: "leadership transfer" });
             return;
         }
         self.transfer(Some(to), false);
     }
 
-    /// This leader wants another, if there is one.
     pub(crate) fn hand_over(&mut self) {
         if let Some(to) = self.best_successor() {
             self.transfer(Some(to), false);
         }
     }
 
-    /// Time passed: a transfer that took too long is given up.
+    /// Aborts transfers that have timed out.
     pub(crate) fn check_transfer(&mut self) {
         if let Some((target, until)) = self.forwarded_transfer {
             if self.leader() == Some(target) {
@@ -63,11 +60,11 @@ impl Raft {
         }
         let due = |transfer: &LeaderTransfer| transfer.until <= self.now;
         if self.role.leading().and_then(|leading| leading.transfer.as_ref()).is_some_and(due) {
-            self.end_transfer(DropReason::TimedOut, "it took longer than an election timeout");
+            self.end_transfer(DropReason::TimedOut, "the transfer did not complete within an election timeout");
         }
     }
 
-    /// Tells the target to campaign if it has caught up.
+    /// Sends `TimeoutNow` once the target has caught up.
     pub(crate) fn advance_transfer(&mut self) {
         let last = self.history.last().index;
         let Some(leading) = self.role.leading_mut() else { return };
@@ -81,7 +78,6 @@ impl Raft {
         self.send(to, Body::TimeoutNow);
     }
 
-    /// A transfer ends without success.
     pub(crate) fn end_transfer(&mut self, reason: DropReason, because: &'static str) {
         let Some(transfer) = self.role.leading_mut().and_then(|leading| leading.transfer.take()) else { return };
         self.explain(Decision::TransferEnded { to: transfer.to, because });
@@ -98,7 +94,7 @@ impl Raft {
             return;
         };
         if to == self.id() || !self.members.is_voter(to) {
-            self.explain(Decision::TransferEnded { to, because: "it is no other voter" });
+            self.explain(Decision::TransferEnded { to, because: "the target must be a voter other than the leader" });
             if local {
                 self.drop_transfer(DropReason::BadTarget);
             }
@@ -106,13 +102,13 @@ impl Raft {
         }
         let Some(leading) = self.role.leading_mut() else { return };
         match &mut leading.transfer {
-            // Asking again does not extend the time.
+            // A repeated request does not extend the deadline.
             Some(current) if current.to == to => {
                 current.local |= local;
                 return;
             }
             Some(current) => {
-                // Who asked here before and now wants another target knows; a drop would be taken for one of the new wish.
+                // When one local request replaces another, emit no `Drop`: the caller would attribute it to the new request.
                 current.local &= !local;
                 self.end_transfer(DropReason::Transferring, "another target was chosen");
             }
@@ -124,7 +120,7 @@ impl Raft {
         self.explain(Decision::Transfers { to, matched, last });
         self.advance_transfer();
         if self.role.leading().and_then(|leading| leading.transfer).is_some_and(|transfer| !transfer.told) {
-            // Nothing is proposed while it lags: what may have been lost on the way to it is not waited for.
+            // Proposals are blocked until the target catches up, so resend now instead of waiting for an append that may be lost.
             if let Some(progress) = self.follower(to) {
                 progress.resume();
             }
@@ -132,12 +128,12 @@ impl Raft {
         }
     }
 
-    /// The voter that is furthest ahead, of those heard lately; of equals the smallest id.
+    /// The recently active voter with the highest match index. Ties go to the lowest id.
     fn best_successor(&self) -> Option<NodeId> {
         self.best_successor_but(None)
     }
 
-    /// The same, but this one only if there is no other.
+    /// Like `best_successor`, but returns `avoid` only if there is no alternative.
     pub(crate) fn best_successor_but(&self, last: Option<NodeId>) -> Option<NodeId> {
         let leading = self.role.leading()?;
         let voters = leading.progress.iter().filter(|&(&id, _)| self.members.is_voter(id));

@@ -10,18 +10,18 @@ use core::mem;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct VoteRequest {
     pub(crate) candidate: NodeId,
-    /// The term that the candidate wants to lead.
+    /// The term of the election.
     pub(crate) term: u64,
-    /// The end of its log.
+    /// The last entry of the candidate's log.
     pub(crate) last: Position,
     pub(crate) ballot: VoteKind,
 }
 
 impl Raft {
-    /// A request of a higher term while a lease binds this member: it gets no answer, or none yet (thesis §4.2.3).
+    /// Ignores or defers a higher-term request while a lease is valid (thesis §4.2.3).
     ///
-    /// A pre-vote request is kept. The leader's process may be gone, and the candidate may have noticed first. This member answers as soon
-    /// as it notices, too.
+    /// A pre-vote request is deferred, because the candidate may have been the first to notice that the leader exited. This
+    /// member responds as soon as it notices too.
     pub(crate) fn on_request_in_lease(&mut self, request: VoteRequest, because: Refusal) {
         let VoteRequest { candidate, term, last, ballot } = request;
         let since = self.now;
@@ -34,20 +34,20 @@ impl Raft {
         }
     }
 
-    /// A request of this term, or a pre-vote request of a later one. Learners answer too: the candidate may know better than they
-    /// whether they are voters by now.
+    /// Handles a request for the current term, or a pre-vote request for a later one. Learners respond too, since they may not
+    /// know yet that they were promoted.
     pub(crate) fn on_request(&mut self, request: VoteRequest) {
         let VoteRequest { candidate, term, ballot, .. } = request;
         self.tell_committed(candidate);
         if let Some(because) = self.judge(request) {
             self.explain(Decision::RefusedVote { candidate, ballot, term, because });
-            // A refusal carries our own term: a candidate that lags behind learns it (etcd #8243).
+            // A rejection carries our term, so that a lagging candidate learns it (etcd #8243).
             self.send(candidate, answer(ballot, false));
             return;
         }
         self.explain(Decision::Voted { candidate, ballot, term });
         match ballot {
-            // Echoes the request's term: ours may be so low that the candidate would ignore it. Several may be told yes.
+            // Echo the request's term, as the candidate might ignore our lower one. Several candidates may be granted a pre-vote.
             VoteKind::Pre => self.send_at(term, candidate, answer(ballot, true), self.disk.promised_by()),
             VoteKind::Real => {
                 if self.vote != Some(candidate) {
@@ -61,19 +61,19 @@ impl Raft {
         }
     }
 
-    /// Handles a request of an old term: tells the candidate that its term is over (§5.1).
+    /// Rejects a request with a stale term, so that the candidate learns the current one (§5.1).
     pub(crate) fn on_late_request(&mut self, request: VoteRequest) {
         let VoteRequest { candidate, term, ballot, .. } = request;
         if ballot == VoteKind::Real && self.vote == Some(candidate) {
-            // It has come to our term since, and would take the answer for one to its later request.
+            // The candidate has since reached our term, and would attribute the rejection to its newer request.
             return;
         }
         self.explain(Decision::RefusedVote { candidate, ballot, term, because: Refusal::LowerTerm { mine: self.term } });
         self.send(candidate, answer(ballot, false));
     }
 
-    /// The lease is over, or void: the pre-vote requests that waited for that are answered. Two that hear yes at the same moment would
-    /// stand in the same term and split the vote, so of those that may win only the best-ranked one does; the others ask again.
+    /// Responds to deferred pre-vote requests once the lease has ended. Granting two at once would split the vote, so only the
+    /// highest-ranked viable candidate gets a grant. The others retry.
     pub(crate) fn answer_kept(&mut self) {
         let mut kept = self.take_kept();
         let may_win = |kept: &DeferredPreVote| kept.term > self.term && self.is_as_recent(kept.last);
@@ -91,7 +91,8 @@ impl Raft {
         }
     }
 
-    /// The kept requests that are young enough: who asked longer than an election timeout ago has asked again, or has a leader.
+    /// Takes the deferred requests, discarding those older than an election timeout: their senders have retried or found a
+    /// leader.
     pub(crate) fn take_kept(&mut self) -> SmallMap<NodeId, DeferredPreVote> {
         let (now, timeout) = (self.now, self.config.election_timeout);
         let mut kept = self.role.following_mut().map(|following| mem::take(&mut following.kept)).unwrap_or_default();
@@ -99,7 +100,8 @@ impl Raft {
         kept
     }
 
-    /// Whether a log that ends at `last` is at least as recent as ours (§5.4.1). The order of positions *is* that rule.
+    /// Whether a log that ends at `last` is at least as up to date as ours (§5.4.1). The ordering of `Position` implements this
+    /// rule.
     pub(crate) fn is_as_recent(&self, last: Position) -> bool {
         let mine = self.history.last();
         if self.config.is_bent(Mutant::VoteComparesIndexBeforeTerm) {
@@ -108,10 +110,10 @@ impl Raft {
         last >= mine
     }
 
-    /// Why this vote is refused. `None`: it is granted.
+    /// Returns `None` if the vote is granted.
     fn judge(&self, request: VoteRequest) -> Option<Refusal> {
         let VoteRequest { candidate, term, last, ballot } = request;
-        // One vote a term (§5.2). A pre-vote for a later term promises nothing, so it may be given to several.
+        // Grant one vote per term (§5.2). A pre-vote for a later term is not binding, so several may be granted.
         let later = ballot == VoteKind::Pre && term > self.term;
         if !later && self.vote != Some(candidate) {
             if let Some(other) = self.vote {
@@ -125,7 +127,8 @@ impl Raft {
         if !self.is_as_recent(last) && !unchecked {
             return Some(Refusal::LogBehind { theirs: last, mine: self.history.last() });
         }
-        // Two that stood at the same moment would each help the other to split the vote: the better-ranked one goes first.
+        // Concurrent pre-candidates that granted each other's requests would split the vote, so only the higher-ranked one
+        // proceeds.
         if ballot == VoteKind::Pre && self.stood_lately() && (last, candidate) < (self.history.last(), self.id()) {
             return Some(Refusal::StandsItself);
         }

@@ -1,4 +1,4 @@
-//! Changes of the members, one at a time.
+//! Membership changes.
 
 use crate::support::{Cluster, Disk, Single, at, id, millis};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ fn a_member_that_is_added_gets_the_log_and_counts() {
         assert_eq!(cluster.voters(member), [1, 2, 3, 4]);
         assert_eq!(cluster.data(member)[0], "before");
     }
-    // Three of four decide: without two nothing is committed.
+    // The quorum is three of four, so nothing commits with two members isolated.
     let others: Vec<u64> = (1..=3).filter(|&member| member != leader).collect();
     cluster.isolate(others[0]);
     cluster.propose(leader, "by three");
@@ -38,15 +38,15 @@ fn a_member_that_is_added_gets_the_log_and_counts() {
 
 #[test]
 fn a_leader_takes_one_change_at_a_time() {
-    // Its log holds an entry that may be a change, of which nobody knows whether it is committed.
+    // The recovered entry may be a membership change, and may be uncommitted.
     let mut leader = Single::of_three(&[1]);
     leader.elect().sync();
     let change = |what: &str| Input::Reconfigure { change: Bytes::copy_from_slice(what.as_bytes()) };
     leader.step(change("add 4"));
-    assert!(is_busy(&leader), "it has not committed an entry of its own term (Ongaro, 2015)");
+    assert!(is_busy(&leader), "no entry of the current term is committed yet (Ongaro, 2015)");
     leader.receive(2, 2, Body::Appended { upto: 2 });
     leader.step(change("add 4"));
-    assert!(is_busy(&leader), "committed is not applied");
+    assert!(is_busy(&leader), "committed, but not yet applied");
     leader.step(Input::Fetched { reader: consensus::FetchRecipient::Machine, entries: vec![crate::support::entry(1, 1, "")] });
     leader.step(Input::Applied { position: at(1, 1) });
     leader.step(Input::Applied { position: at(2, 2) });
@@ -54,7 +54,7 @@ fn a_leader_takes_one_change_at_a_time() {
     assert_eq!((is_busy(&leader), leader.raft.last()), (false, at(2, 3)));
     leader.step(change("add 5"));
     assert!(is_busy(&leader));
-    assert_eq!(leader.raft.last(), at(2, 3), "what is declined is not in the log");
+    assert_eq!(leader.raft.last(), at(2, 3), "a rejected change is not appended");
 }
 
 #[test]
@@ -63,12 +63,12 @@ fn a_leader_that_is_removed_hands_over_and_follows_nobody() {
     let leader = cluster.elect();
     cluster.change(leader, &format!("remove {leader}"));
     cluster.settle();
-    let next = cluster.leader().expect("leadership is handed over at once");
+    let next = cluster.leader().expect("leadership is transferred immediately");
     assert_ne!(next, leader);
     cluster.run(millis(5_000));
     assert_eq!(cluster.leader(), Some(next));
     assert_eq!(cluster.raft(leader).role(), Role::Follower { leader: None });
-    assert_eq!(cluster.raft(next).term(), 2, "it disturbs nobody");
+    assert_eq!(cluster.raft(next).term(), 2, "the removed member triggers no election");
     assert!(!cluster.voters(leader).contains(&leader));
 }
 
@@ -91,11 +91,11 @@ fn a_learner_is_promoted_and_votes_at_once() {
     cluster.settle();
     assert_eq!(cluster.raft(2).role(), Role::Follower { leader: Some(id(1)) });
     cluster.run(millis(5_000));
-    assert_eq!(cluster.leader(), Some(1), "a new voter costs no leader");
+    assert_eq!(cluster.leader(), Some(1), "the promotion keeps the leader");
     cluster.isolate(2);
     cluster.propose(1, "not alone");
     cluster.settle();
-    assert_eq!(cluster.data(1).last().unwrap(), "add 2", "a voter is");
+    assert_eq!(cluster.data(1).last().unwrap(), "add 2", "the new voter is needed for a quorum");
 }
 
 #[test]
@@ -104,12 +104,12 @@ fn nobody_stands_with_a_committed_change_that_it_has_not_applied() {
     let mut member = Single::new(Config::new(id(1)), disk.recovered(Configuration::of([id(1), id(2), id(3)])));
     member.receive(2, 1, Body::Heartbeat { commit: 2, context: Bytes::new() });
     member.time_out();
-    assert_eq!(member.raft.role(), Role::Follower { leader: None }, "nobody has said what its log held at the start");
+    assert_eq!(member.raft.role(), Role::Follower { leader: None }, "recovered entries may be membership changes");
     assert_eq!(member.sent(), []);
     let entries = vec![crate::support::entry(1, 1, ""), crate::support::entry(1, 2, "")];
     member.step(Input::Fetched { reader: consensus::FetchRecipient::Machine, entries });
     member.step(Input::Applied { position: at(1, 2) });
-    assert_eq!(member.raft.role(), Role::PreCandidate, "it stands the moment that it has");
+    assert_eq!(member.raft.role(), Role::PreCandidate, "campaigns as soon as the entries are applied");
 }
 
 #[test]
@@ -122,15 +122,15 @@ fn several_members_change_at_once_and_both_majorities_decide() {
     let others: Vec<u64> = (1..=3).filter(|&member| member != leader).collect();
     cluster.isolate(others[0]);
     cluster.isolate(others[1]);
-    // The new ones are all there. But two of three of the old ones are needed, too.
+    // All new voters are reachable, but two of the three old voters are needed too.
     cluster.change(leader, "add 4, add 5, add 6, remove 1, remove 2, remove 3");
     cluster.settle();
-    assert!(cluster.raft(leader).joint().is_none(), "it is not even committed");
+    assert!(cluster.raft(leader).joint().is_none(), "the change is not committed");
     cluster.heal();
     cluster.run(millis(3_000));
     for member in 4..=6 {
         assert_eq!(cluster.voters(member), [4, 5, 6]);
-        assert!(cluster.raft(member).joint().is_none(), "it ended by itself");
+        assert!(cluster.raft(member).joint().is_none(), "the joint configuration is left automatically");
     }
     assert!(cluster.leader().unwrap() > 3);
     assert_eq!(cluster.raft(leader).role(), Role::Follower { leader: None });
@@ -138,7 +138,7 @@ fn several_members_change_at_once_and_both_majorities_decide() {
 
 #[test]
 fn while_there_are_two_configurations_neither_decides_alone() {
-    for (cut, what) in [([1, 2], "the old ones"), ([4, 5], "the new ones")] {
+    for (cut, what) in [([1, 2], "the old voters"), ([4, 5], "the new voters")] {
         let mut cluster = Cluster::with(3, |config| config.check_quorum = false);
         cluster.time_out(3);
         cluster.settle();
@@ -146,7 +146,7 @@ fn while_there_are_two_configurations_neither_decides_alone() {
         for member in 4..=5 {
             cluster.join(member);
         }
-        // 3 is in both. It cannot end the transition, because what it proposes reaches half of it only.
+        // Member 3 is in both configurations. It cannot leave the joint one, because it reaches a majority of only one side.
         cluster.change(3, "remove 1, remove 2, add 4, add 5");
         while cluster.raft(3).joint().is_none() {
             let (from, to, message) = cluster.wire.pop_front().unwrap();
@@ -172,16 +172,16 @@ fn a_member_that_starts_between_two_configurations_knows_both() {
     assert_eq!(member.raft.role(), Role::Learner { leader: None });
     member.raft.resume_joint(joint);
     member.time_out();
-    assert_eq!(member.raft.role(), Role::PreCandidate, "an old voter counts as long as there are old ones");
+    assert_eq!(member.raft.role(), Role::PreCandidate, "an outgoing voter can campaign in a joint configuration");
     for other in [2, 3] {
         member.receive(other, 1, Body::PreVote { granted: true });
     }
-    assert_eq!(member.raft.role(), Role::PreCandidate, "the old ones alone elect nobody");
+    assert_eq!(member.raft.role(), Role::PreCandidate, "the old majority alone is not a quorum");
     member.receive(4, 1, Body::PreVote { granted: true });
     assert_eq!(member.raft.role(), Role::Candidate);
 }
 
-/// What a member would find on its disk after its last write.
+/// The commit index recorded by the last write.
 fn committed_on_disk(single: &Single) -> u64 {
     let promises = single.out.iter().filter_map(|out| if let Output::Persist(persist) = out { persist.promise } else { None });
     promises.last().map_or(0, |promise| promise.committed)
@@ -196,12 +196,12 @@ fn changes(first: u64, count: u64) -> Vec<Entry> {
 fn whoever_holds_a_change_knows_after_any_crash_that_the_one_before_it_is_committed() {
     let mut follower = Single::of_three(&[1, 1]);
     follower.receive(2, 2, Body::Append { previous: at(1, 2), entries: changes(3, 2), commit: 3 });
-    assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 4), 3), "it is in the very write of the second");
+    assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 4), 3), "the commit index is written with the second change");
 
-    // A write that cuts the log first may not say that: torn in the middle, it would leave old entries that pass for committed ones.
+    // A truncating write cannot record that commit index: if torn, it would leave stale entries that appear committed.
     let mut follower = Single::of_three(&[1, 1]);
     follower.receive(2, 2, Body::Append { previous: at(1, 1), entries: changes(2, 2), commit: 2 });
-    assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 2), 1), "so it does not take the second");
+    assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 2), 1), "the second change is not accepted");
     follower.sync();
     assert!(follower.sent().contains(&(2, 2, Body::Appended { upto: 2 })));
     follower.receive(2, 2, Body::Append { previous: at(2, 2), entries: changes(3, 1), commit: 2 });
@@ -219,10 +219,10 @@ fn whoever_no_longer_listens_to_a_leader_that_was_removed_does_not_wait_long() {
     }
     cluster.isolate(leader);
     cluster.run(millis(600));
-    assert!(cluster.leader().is_some_and(|next| next != leader), "an election timeout is twice as long");
+    assert!(cluster.leader().is_some_and(|next| next != leader), "failover takes less than an election timeout");
 }
 
-/// It came by a snapshot from before its own addition, and the others are gone by now.
+/// The member joined through a snapshot that predates its addition, and its peers are no longer running.
 #[test]
 fn a_member_that_starts_before_its_own_addition_applies_it_by_itself() {
     let recovered = raft::Recovered {

@@ -1,25 +1,25 @@
-//! Members in a hostile world, from many seeds: what Raft promises holds whatever is lost, doubled, delayed or forgotten.
+//! Randomized test of Raft's guarantees under message loss, duplication, delay and data loss.
 //!
-//! The simulator does this with the real replica and storage. This small one finds the protocol's own mistakes in a second.
+//! The simulator does the same with the real replica and storage. This lightweight version finds protocol bugs within a second.
 
 use crate::support::{Cluster, id, millis};
 use consensus::{Chance, Consensus as _, Entry, Input, LinkKind, LinkLoss, NodeId, ReadId, Role, Ticket};
 use raft::{Config, Message};
 use std::collections::BTreeMap;
 
-/// What everybody must agree on, kept outside.
+/// Global state for checking invariants across members.
 #[derive(Default)]
 struct Ghost {
     leaders: BTreeMap<u64, NodeId>,
     votes: BTreeMap<(NodeId, u64), NodeId>,
-    /// What was applied at each index, by whoever was first.
+    /// The first entry that any member applied at each index.
     applied: BTreeMap<u64, Entry>,
     terms: BTreeMap<NodeId, u64>,
-    /// How many entries each member had applied when it was last looked at.
+    /// The number of applied entries already checked, per member.
     looked: BTreeMap<NodeId, usize>,
-    /// What was applied anywhere when each read was asked.
+    /// The highest index applied by any member when each read was issued.
     reads: BTreeMap<ReadId, u64>,
-    /// Who has not been answered yet; a restart forgets.
+    /// Pending reads and their members. A restart discards a member's reads.
     open: BTreeMap<ReadId, NodeId>,
 }
 
@@ -29,15 +29,15 @@ impl Ghost {
             let raft = &member.raft;
             if raft.role() == Role::Leader {
                 if !self.leaders.contains_key(&raft.term()) {
-                    // VERIFICATION: 13. One change more or less leaves a member in common to any two quorums; two may not.
+                    // VERIFICATION: 13. Quorums that are one change apart always intersect; those two changes apart may not.
                     let newer = cluster.changes.range(raft.applied() + 1..).count();
-                    assert!(newer <= 1, "{id} was elected by members that have changed {newer} times since");
+                    assert!(newer <= 1, "{id} was elected with a configuration that is {newer} changes old");
                 }
                 let known = *self.leaders.entry(raft.term()).or_insert(id);
                 assert_eq!(known, id, "two leaders in term {}", raft.term());
             }
             let term = self.terms.entry(id).or_default();
-            assert!(member.disk.promise.epoch >= *term, "{id} forgot a term");
+            assert!(member.disk.promise.epoch >= *term, "persisted term of {id} decreased");
             *term = member.disk.promise.epoch;
             if let Some(vote) = member.disk.promise.vote {
                 let known = *self.votes.entry((id, member.disk.promise.epoch)).or_insert(vote);
@@ -46,18 +46,18 @@ impl Ghost {
             let looked = self.looked.entry(id).or_default();
             for entry in &member.applied[*looked..] {
                 let known = self.applied.entry(entry.position.index).or_insert_with(|| entry.clone());
-                assert_eq!(known, entry, "{id} applied another entry");
+                assert_eq!(known, entry, "{id} applied a conflicting entry");
             }
             *looked = member.applied.len();
             for read in std::mem::take(&mut member.ready) {
-                assert!(raft.applied() >= self.reads[&read], "{id} answered {read:?} from the past");
-                assert_eq!(self.open.remove(&read), Some(id), "{id} answered {read:?} again");
+                assert!(raft.applied() >= self.reads[&read], "{id} served {read:?} from stale state");
+                assert_eq!(self.open.remove(&read), Some(id), "{id} served {read:?} twice");
             }
         }
     }
 
-    /// What a leader commits is on the disks of a quorum, and learners are none (VERIFICATION: 8, 14). It had applied and committed so much before this
-    /// step: members may have changed in the middle of it.
+    /// Checks that a newly committed entry is durable on a quorum of voters (VERIFICATION: 8, 14). `applied` and `committed` are
+    /// the values from before the step, during which the membership may have changed.
     fn check_commit(cluster: &Cluster, leader: u64, applied: u64, committed: u64) {
         let raft = cluster.raft(leader);
         if raft.role() != Role::Leader || raft.commit_index() == committed {
@@ -70,7 +70,7 @@ impl Ghost {
         };
         let mut in_force =
             std::iter::once(cluster.members_at(applied)).chain(cluster.changes.range(applied + 1..).map(|it| it.1));
-        assert!(in_force.any(|members| members.is_quorum(holds)), "{leader} calls {position} committed, which no quorum has");
+        assert!(in_force.any(|members| members.is_quorum(holds)), "{leader} committed {position} without a quorum");
     }
 
     fn last_applied(&self) -> u64 {
@@ -83,18 +83,17 @@ struct World {
     ghost: Ghost,
     chance: Chance,
     count: u64,
-    /// Messages on their way, in no order.
+    /// Messages in flight, which may be reordered.
     flying: Vec<(NodeId, NodeId, Message)>,
     written: u64,
     asked: u64,
-    /// One crash, and one change of the network, in so many chances.
+    /// Inverse probabilities of a crash and of a network change.
     crashes: u64,
     cuts: u64,
-    /// Which process of each member this is.
     incarnations: BTreeMap<u64, u64>,
-    /// Whether members come and go. Then no disk is lost.
+    /// Whether membership changes are enabled. If so, disks are never wiped.
     changes: bool,
-    /// Whether members listen to those who they know are gone.
+    /// Whether members accept messages from peers that they know were removed.
     polite: bool,
 }
 
@@ -107,7 +106,7 @@ impl World {
         let lease_reads = chance.one_in(1, 4);
         let small = chance.one_in(1, 2);
         let changes = chance.one_in(2, 3);
-        // Who is gone and does not know raises terms without end, unless it asks before and others refuse.
+        // Without Pre-Vote and leases, a member that is unaware of its removal keeps increasing the term.
         let polite = pre_vote && lease && chance.one_in(1, 2);
         let change = |config: &mut Config| {
             config.pre_vote = pre_vote;
@@ -170,14 +169,14 @@ impl World {
         }
     }
 
-    /// Whether `to` knows that `from` is gone, and does not listen to it for that reason.
+    /// Whether `to` drops messages from `from` because it has applied its removal.
     fn is_ignored(&self, from: NodeId, to: NodeId) -> bool {
         let applied = self.cluster.raft(to.0).applied();
         let was = self.cluster.changes.range(..=applied).any(|(_, members)| members.contains(from));
         !self.polite && was && !self.cluster.members_at(applied).contains(from)
     }
 
-    /// An operator wants other members. Whoever is gone never comes back.
+    /// Proposes a random membership change. Removed members are never re-added.
     fn change_members(&mut self) {
         let Some(leader) = self.cluster.leader().filter(|_| self.changes) else { return };
         let members = self.cluster.members_at(self.cluster.raft(leader).applied()).new.clone();
@@ -203,7 +202,7 @@ impl World {
         }
     }
 
-    /// Tells a member and the others of their links.
+    /// Reports the links between a member and all its peers as connected.
     fn greet(&mut self, number: u64) {
         for other in (1..=self.count).filter(|&other| other != number) {
             let incarnation = |world: &World, number| world.incarnations.get(&number).copied().unwrap_or(1);
@@ -223,7 +222,7 @@ impl World {
         }
     }
 
-    /// A crash loses writes that are open, from some point on.
+    /// Crashes a member, losing a random suffix of its pending writes.
     fn crash(&mut self) {
         let number = self.anyone();
         if !self.cluster.down.insert(id(number)) {
@@ -235,7 +234,7 @@ impl World {
         for persist in open.into_iter().take(survive) {
             self.cluster.member(number).disk.write(persist);
         }
-        // What was on its way is lost with the links.
+        // In-flight messages are lost with the links.
         self.flying.retain(|&(from, to, _)| from != id(number) && to != id(number));
         let refused = self.chance.one_in(1, 2);
         for other in (1..=self.count).filter(|&other| other != number) {
@@ -246,15 +245,15 @@ impl World {
 
     fn restart(&mut self, number: u64) {
         self.incarnations.entry(number).and_modify(|it| *it += 1).or_insert(2);
-        // At most a minority is without memory at any time.
+        // At most a minority may be recovering from data loss at any time.
         let forgetful = self.cluster.members.values().filter(|member| member.raft.abstains()).count() as u64;
-        // Once it has been brought up to date its disk is as good as any.
+        // A member that has caught up no longer needs to abstain.
         let still = self.cluster.raft(number).abstains();
         self.cluster.member(number).config.abstains = still;
         if !self.changes && self.count >= 3 && forgetful < (self.count - 1) / 2 && self.chance.one_in(1, 8) {
             self.wipe(number);
         }
-        // The state machine may have kept less than it applied.
+        // The state machine may lose recently applied entries.
         let applied = self.cluster.member(number).disk.applied.index;
         let member = self.cluster.member(number);
         let kept = self.chance.below(applied + 1).max(member.disk.base.index);
@@ -265,7 +264,7 @@ impl World {
         self.greet(number);
     }
 
-    /// The disk is gone. The member keeps its name, and knows that it has forgotten.
+    /// Erases a member's disk. The member keeps its id and restarts with `abstains` set.
     fn wipe(&mut self, number: u64) {
         let member = self.cluster.member(number);
         member.disk = crate::support::Disk::default();
@@ -339,7 +338,7 @@ impl World {
             }
             100 => self.change_members(),
             98 => {
-                // Its disk gets stuck, or loose.
+                // Toggle a disk stall.
                 let number = id(self.anyone());
                 if !self.cluster.slow.remove(&number) {
                     self.cluster.slow.insert(number);
@@ -354,7 +353,7 @@ impl World {
         }
     }
 
-    /// Cuts off a leader, splits the members in two, or cuts one direction of one link.
+    /// Isolates the leader, partitions the cluster in two, or blocks one direction of one link.
     fn change_network(&mut self) {
         match (self.chance.below(3), self.cluster.leader()) {
             (0, Some(leader)) => self.cluster.isolate(leader),
@@ -373,7 +372,7 @@ impl World {
         }
     }
 
-    /// The member snapshots what it applied and cuts its log. Transfers of snapshots begin and end at once.
+    /// Takes a snapshot at the applied index and compacts the log. Snapshot transfers are instantaneous.
     fn snapshot(&mut self, number: u64) {
         let member = self.cluster.member(number);
         let applied = member.raft.applied();
@@ -405,7 +404,7 @@ impl World {
                 continue;
             }
             for snapshot in std::mem::take(&mut self.cluster.member(number).installs) {
-                // What was written before the log is reset is written first.
+                // Pending writes complete before the log is reset.
                 while !self.cluster.member(number).open.is_empty() {
                     self.sync(number);
                 }
@@ -419,12 +418,12 @@ impl World {
         }
     }
 
-    /// What everybody decided last.
+    /// Prints each member's state and recent decisions.
     fn tell(&self) {
         for (id, member) in &self.cluster.members {
             let raft = &member.raft;
             eprintln!(
-                "{id}: {:?}, term {}, log ends {}, committed {}",
+                "{id}: {:?}, term {}, last {}, committed {}",
                 raft.role(),
                 raft.term(),
                 raft.last(),
@@ -439,7 +438,7 @@ impl World {
         }
     }
 
-    /// Everything is well from now on: somebody leads, all catch up, every read is answered, and nothing changes any more.
+    /// Heals all faults, then checks that a stable leader is elected, all members catch up and all reads complete.
     fn calm(&mut self) {
         self.cluster.heal();
         self.cluster.slow.clear();
@@ -470,24 +469,24 @@ impl World {
             if phase == 1_500 {
                 leader = self.cluster.leader().map(|leader| (leader, self.cluster.raft(leader).term()));
                 if leader.is_none() && self.changes && !self.cluster.raft(1).config().pre_vote {
-                    // Who is gone, does not know, and asks nobody before it raises its term, may always come first.
+                    // Without Pre-Vote, a member that is unaware of its removal can disrupt every election.
                     return;
                 }
                 if leader.is_none() {
                     self.tell();
                 }
-                assert!(leader.is_some(), "nobody leads after 15 s of calm");
+                assert!(leader.is_some(), "no leader after 15 s without faults");
             }
         }
         let (leader, term) = leader.unwrap();
         assert_eq!(
             (leader, term),
             (self.cluster.leader().unwrap(), self.cluster.raft(leader).term()),
-            "leadership changed in calm"
+            "leadership changed without faults"
         );
         let last = self.cluster.raft(leader).last();
         let members = self.cluster.members_at(last.index).clone();
-        assert!(members.old.is_empty(), "two configurations are still in force");
+        assert!(members.old.is_empty(), "still in a joint configuration");
         let members: Vec<u64> = members.new.members().map(|member| member.0).collect();
         if members.iter().any(|&number| self.cluster.raft(number).applied() != last.index) {
             self.tell();
@@ -497,11 +496,11 @@ impl World {
             let raft = self.cluster.raft(number);
             assert_eq!((raft.last(), raft.applied()), (last, last.index), "member {number} did not catch up");
         }
-        assert!(self.ghost.open.is_empty(), "reads were never answered: {:?}", self.ghost.open);
+        assert!(self.ghost.open.is_empty(), "reads never completed: {:?}", self.ghost.open);
     }
 }
 
-/// How many entries, leaders and changes of members there were.
+/// Runs one seed. Returns the numbers of applied entries, leaders and membership changes.
 pub(crate) fn run(seed: u64, bend: &dyn Fn(&mut Config)) -> [usize; 3] {
     let mut world = World::new(seed, bend);
     for number in 1..=world.count {
@@ -532,6 +531,6 @@ fn what_raft_promises_holds() {
         }
     }
     let [applied, leaders, changes] = total;
-    eprintln!("{applied} entries, {leaders} leaders, {changes} changes of members");
+    eprintln!("{applied} entries, {leaders} leaders, {changes} membership changes");
     assert!(applied > 0 && leaders > 0 && changes > 0);
 }

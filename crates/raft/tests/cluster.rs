@@ -1,4 +1,4 @@
-//! Whole clusters: what must come out of elections, replication and reads, whatever the steps between.
+//! Cluster-level tests of the outcomes of elections, replication and reads.
 
 use crate::support::{Cluster, id, millis};
 use bytes::Bytes;
@@ -34,8 +34,8 @@ fn a_killed_leader_is_replaced_at_once() {
         cluster.kill(leader);
         cluster.settle();
         let next = cluster.leader();
-        assert!(next.is_some_and(|next| next != leader), "of {size}, nobody took over");
-        assert_eq!(cluster.now, before, "it took time");
+        assert!(next.is_some_and(|next| next != leader), "no failover in a cluster of {size}");
+        assert_eq!(cluster.now, before, "failover waited for a timer");
         assert_eq!(cluster.raft(next.unwrap()).term(), 2);
         cluster.propose(next.unwrap(), "b");
         cluster.settle();
@@ -52,7 +52,7 @@ fn a_silent_leader_is_replaced_after_a_timeout() {
     cluster.run(millis(2_300));
     let next = cluster.leader().unwrap();
     assert_ne!(next, leader);
-    assert_ne!(cluster.raft(leader).role(), Role::Leader, "the old one stepped down by itself");
+    assert_ne!(cluster.raft(leader).role(), Role::Leader, "the isolated leader steps down");
     assert!(cluster.now.since(before) < millis(2_400));
     cluster.heal();
     cluster.run(millis(1_000));

@@ -1,4 +1,4 @@
-//! What a leader sends to whom, and what peers may send without doing harm.
+//! Replication flow control, snapshots and handling of invalid messages.
 
 use crate::support::{Cluster, Disk, Single, at, entry, id, millis};
 use bytes::Bytes;
@@ -7,7 +7,7 @@ use consensus::{
 };
 use raft::{Body, Config, Message, Progress, ReplicationMode};
 
-/// Member 1 of three leads term 1, and both others hold its first entry.
+/// Returns member 1 of three as leader of term 1, with its first entry acknowledged by both followers.
 fn leader(change: impl Fn(&mut Config)) -> Single {
     let mut config = Config::new(id(1));
     change(&mut config);
@@ -55,8 +55,8 @@ fn appends_are_split_by_size_and_held_back_by_the_window() {
     propose(&mut leader, &["a", "b", "cc", "ddd", "e"]);
     assert_eq!(to(&leader, 2), [(1, 2), (3, 1)]);
     leader.receive(2, 1, Body::Appended { upto: 3 });
-    assert_eq!(to(&leader, 2), [(4, 1)], "one place is free, and one entry larger than a message goes alone");
-    // What was on its way to 3 is lost: with a full window it is asked where it stands.
+    assert_eq!(to(&leader, 2), [(4, 1)], "one slot is free, and an oversized entry is sent alone");
+    // The appends to 3 were lost. Its window is full, so the leader sends an empty append.
     leader.receive(3, 1, ack());
     assert_eq!(to(&leader, 3), [(4, 0)]);
     leader.receive(3, 1, Body::Refused { previous: 4, hint: at(1, 1) });
@@ -71,7 +71,7 @@ fn a_follower_that_came_back_is_probed_with_each_answered_heartbeat() {
     propose(&mut leader, &["a"]);
     assert_eq!(to(&leader, 2), [(1, 1)]);
     propose(&mut leader, &["b"]);
-    assert_eq!(to(&leader, 2), [], "one probe is on its way");
+    assert_eq!(to(&leader, 2), [], "a probe is already in flight");
     for _ in 0..3 {
         leader.receive(2, 1, ack());
         assert_eq!(to(&leader, 2), [(1, 2)]);
@@ -103,7 +103,7 @@ fn a_follower_that_lost_its_log_is_believed_the_second_time() {
     leader.receive(2, 1, ack());
     assert_eq!(to(&leader, 2), [(2, 0)]);
     leader.receive(2, 1, Body::Refused { previous: 2, hint: Position::ZERO });
-    assert_eq!(leader.decisions(), ["2 lost entries that it had confirmed up to 2: its log is sent anew"]);
+    assert_eq!(leader.decisions(), ["2 lost entries that it had acknowledged up to index 2: resending the log"]);
     assert_eq!(to(&leader, 2), [(0, 2)]);
 }
 
@@ -112,7 +112,7 @@ fn proposals_stop_while_too_much_is_uncommitted() {
     let mut leader = leader(|config| config.uncommitted_bytes_max = 4);
     assert_eq!(leader.raft.next(), Some(at(1, 2)));
     propose(&mut leader, &["larger than what may be open"]);
-    assert_eq!(leader.raft.next(), None, "an empty tail takes any size, and then it is full");
+    assert_eq!(leader.raft.next(), None, "an oversized first proposal is accepted and reaches the limit");
     propose(&mut leader, &["b"]);
     assert!(leader.out.contains(&Output::Drop { what: consensus::Dropped::Proposal, reason: consensus::DropReason::Busy }));
     leader.receive(2, 1, Body::Appended { upto: 2 });
@@ -150,7 +150,7 @@ fn more_than_a_mebibyte_of_entries_stays_in_memory_only_while_a_follower_lacks_t
         for index in 2..=4 {
             leader.step(Input::Applied { position: at(1, index) });
         }
-        // The third comes back as another process, without them.
+        // Member 3 restarts without these entries.
         leader.step(Input::Connected { peer: id(3), link: LinkKind::Peer, incarnation: 9 });
         leader.receive(3, 1, Body::Refused { previous: 4, hint: at(1, 1) });
         assert_eq!(leader.out.iter().any(|out| matches!(out, Output::Fetch(_))), third_has_them);
@@ -179,7 +179,7 @@ fn old_entries_are_read_ahead_and_leave_in_messages_of_the_usual_size() {
     assert_eq!(to(&leader, 2), [(1, 2)]);
     leader.receive(2, term, Body::Appended { upto: 3 });
     let next = fetch(&leader);
-    assert_eq!((next.first, next.budget), (4, 6), "as much as may be on its way");
+    assert_eq!((next.first, next.budget), (4, 6), "reads ahead a full window");
     read(&mut leader, 4..=9);
     assert_eq!(to(&leader, 2), [(3, 2), (5, 2), (7, 2)]);
 }
@@ -194,8 +194,8 @@ fn what_was_fetched_for_a_log_that_changed_is_not_used() {
     let fetch = Fetch { reader: FetchRecipient::Peer(id(2)), first: 2, last: 4, budget: 1 << 20 };
     assert!(leader.out.contains(&Output::Fetch(fetch)));
     leader.receive(2, term, ack());
-    assert!(!leader.out.iter().any(|out| matches!(out, Output::Fetch(_))), "one at a time");
-    // One entry is not what the log holds: the run ends before it.
+    assert!(!leader.out.iter().any(|out| matches!(out, Output::Fetch(_))), "only one fetch is in flight");
+    // Entry 3 does not match the log, so only the entries before it are sent.
     let entries = vec![entry(1, 2, ""), entry(9, 3, ""), entry(1, 4, "")];
     leader.step(Input::Fetched { reader: fetch.reader, entries });
     assert_eq!(to(&leader, 2), [(1, 1)]);
@@ -217,11 +217,11 @@ fn a_follower_behind_the_log_gets_a_snapshot() {
     cluster.member(leader).disk.cut(position.index - 1);
     cluster.propose(leader, "after");
     cluster.run(millis(300));
-    assert_eq!(cluster.member(leader).snapshots, [], "not to who is not heard");
+    assert_eq!(cluster.member(leader).snapshots, [], "no snapshot is sent to an unresponsive follower");
     cluster.heal();
     cluster.run(millis(300));
     let message = Message { term: 1, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
-    assert_eq!(cluster.member(leader).snapshots, [(id(behind), message.clone())], "one at a time");
+    assert_eq!(cluster.member(leader).snapshots, [(id(behind), message.clone())], "only one snapshot is in flight");
 
     cluster.step(behind, Input::SnapshotArrived { from: id(leader), message: message.clone() });
     assert_eq!(cluster.member(behind).installs, std::slice::from_ref(&snapshot));
@@ -232,7 +232,7 @@ fn a_follower_behind_the_log_gets_a_snapshot() {
     cluster.run(millis(300));
     assert_eq!((cluster.data(behind), cluster.raft(behind).base()), (vec!["after".into()], position));
 
-    // Once more: it is older than what is committed here.
+    // A duplicate of the snapshot is behind the commit index.
     cluster.step(behind, Input::SnapshotArrived { from: id(leader), message });
     let dropped = (consensus::Dropped::Snapshot, consensus::DropReason::Stale);
     assert_eq!(cluster.member(behind).dropped, [dropped]);
@@ -250,7 +250,7 @@ fn nothing_moves_while_a_snapshot_is_installed() {
     assert_eq!((follower.raft.last(), follower.raft.commit_index()), (at(1, 1), 0));
     follower.time_out();
     assert_eq!(follower.raft.role(), Role::Follower { leader: None });
-    assert!(follower.decisions().contains(&"did not stand: a snapshot is being installed".into()));
+    assert!(follower.decisions().contains(&"cannot campaign: a snapshot is being installed".into()));
     follower.step(Input::Installed { snapshot });
     assert_eq!((follower.raft.last(), follower.raft.commit_index(), follower.raft.applied()), (at(2, 9), 9, 9));
 }
@@ -267,7 +267,7 @@ fn a_snapshot_that_outlasts_its_leaders_term_is_taken_and_nobody_followed_for_it
     assert!(out.contains(&consensus::Output::InstallSnapshot { snapshot: snapshot.clone(), entries: vec![] }));
     follower.step(Input::Installed { snapshot });
     assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) });
-    assert!(follower.sent().contains(&(3, 4, Body::Appended { upto: 9 })), "the one that leads now goes on from there");
+    assert!(follower.sent().contains(&(3, 4, Body::Appended { upto: 9 })), "the snapshot is acknowledged to the current leader");
 }
 
 #[test]
@@ -288,7 +288,7 @@ fn a_snapshot_is_no_sign_of_life() {
     follower.receive(2, 3, Body::Heartbeat { commit: 0, context: Bytes::new() });
     follower.sync();
     let deadline = follower.raft.deadline();
-    // What arrives now may have left long ago.
+    // The snapshot may have been sent long ago.
     follower.now = follower.now + millis(900);
     let snapshot = Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
     follower.step(Input::SnapshotArrived { from: id(2), message: Message { term: 3, body: Body::InstallSnapshot { snapshot } } });
@@ -375,20 +375,20 @@ fn a_hint_beyond_all_logs_is_no_more_than_a_hint() {
     leader.receive(2, 2, Body::Refused { previous: 2, hint: at(0, u64::MAX) });
     leader.receive(3, 2, Body::Refused { previous: 2, hint: at(u64::MAX, u64::MAX) });
     for follower in [2, 3] {
-        assert_eq!(progress(&leader, follower).next(), 2, "one step back from what was refused");
+        assert_eq!(progress(&leader, follower).next(), 2, "next decreases by one");
     }
 }
 
 #[test]
 fn an_answer_that_says_nothing_but_its_term_does_not_undo_a_search() {
-    // A member that led an older term was told of this one by 2, stood, and won it without 2; then that answer arrives.
+    // Member 2 sent this term to a stale leader, which then campaigned and won the term without 2. The response arrives only now.
     let mut leader = Single::of_three(&[1, 1, 1]);
     leader.elect();
     assert_eq!(progress(&leader, 2).next(), 4);
     leader.receive(2, 2, Body::Appended { upto: 0 });
     assert_eq!((progress(&leader, 2).pace(), progress(&leader, 2).next()), (ReplicationMode::Probe { waiting: true }, 4));
-    assert_eq!(to(&leader, 2), [], "the log is not sent from its beginning to who may lack nothing");
-    // The answer to the probe itself does count, also where it is no news.
+    assert_eq!(to(&leader, 2), [], "the log is not resent from the start");
+    // The response to the probe itself ends probing, even if it does not advance the match index.
     leader.receive(2, 2, Body::Appended { upto: 3 });
     assert_eq!(progress(&leader, 2).pace(), ReplicationMode::Replicate);
 }

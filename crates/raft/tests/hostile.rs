@@ -1,11 +1,11 @@
-//! Messages that no sound member sends: at worst they cost an election.
+//! Messages with bogus terms cause at most an election.
 
 use crate::support::{Cluster, Single, at, id};
 use consensus::Input;
 use raft::{Body, Message};
 
 const MAX: u64 = u64::MAX;
-/// No message with a greater term is believed by whoever is far below.
+/// Maximum term that a member accepts regardless of its own term.
 const FREE: u64 = 1 << 61;
 
 #[test]
@@ -37,7 +37,7 @@ fn members_meet_again_though_one_was_led_astray() {
     assert_eq!(cluster.raft(3).term(), FREE + 7);
     cluster.kill(1);
     cluster.settle();
-    // Only the one that is astray and one more are left: they have to agree.
+    // Only the member with the inflated term and one peer remain, so their terms must converge.
     cluster.elect();
     assert!((2..=3).all(|number| cluster.raft(number).term() > FREE + 7 && cluster.raft(number).leader().is_some()));
 }

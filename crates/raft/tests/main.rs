@@ -1,4 +1,4 @@
-//! Raft from outside: the paper sentence by sentence, clusters, noise.
+//! Black-box Raft tests: the paper's rules, cluster scenarios and fuzzing.
 
 mod changes;
 mod chaos;

@@ -1,4 +1,4 @@
-//! Known mistakes in changes of the members, put back: the small cluster of `chaos` finds each within a few seeds.
+//! Injects known membership change bugs, and checks that the `chaos` test detects each within a few seeds.
 
 use crate::chaos;
 use raft::Mutant;
@@ -6,7 +6,7 @@ use std::panic;
 
 fn is_found(mutant: Mutant) {
     let fails = |seed| panic::catch_unwind(|| chaos::run(seed, &|config| config.mutant = Some(mutant))).is_err();
-    assert!((0..500).any(fails), "nobody noticed {mutant:?}");
+    assert!((0..500).any(fails), "{mutant:?} was not detected");
 }
 
 #[test]

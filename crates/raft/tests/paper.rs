@@ -1,5 +1,5 @@
-//! The rules of §5 of the Raft paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", extended version),
-//! one test each, named by what must hold. Pre-Vote, Check Quorum and leases are off here: the paper does not have them.
+//! One test for each rule in §5 of the Raft paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm",
+//! extended version). Pre-Vote, Check Quorum and leases are disabled, since the paper does not have them.
 
 use crate::support::{Cluster, Disk, Out, Single, at, entry, id, millis};
 use bytes::Bytes;
@@ -7,7 +7,7 @@ use consensus::{Append, Configuration, Consensus as _, Input, Instant, Output, P
 use raft::{Body, Config, Message, Raft};
 use std::collections::BTreeSet;
 
-/// The paper's Raft.
+/// Configures Raft as described in the paper.
 fn plain(config: &mut Config) {
     config.pre_vote = false;
     config.check_quorum = false;
@@ -22,7 +22,7 @@ fn member(members: u64, terms: &[u64]) -> Single {
     Single::new(config, Disk::with_terms(terms).recovered(Configuration::of((1..=members).map(id))))
 }
 
-/// The same, leading its next term. Its first entry is synced here and nowhere else.
+/// Like `member`, but elected leader of the next term. Its no-op entry is synced only locally.
 fn leader(members: u64, terms: &[u64]) -> Single {
     let mut member = member(members, terms);
     member.elect();
@@ -125,7 +125,7 @@ fn a_follower_that_hears_nothing_stands_with_its_own_vote() {
     let mut follower = member(3, &[1, 1]);
     follower.time_out();
     assert_eq!((follower.raft.role(), follower.raft.term(), follower.raft.vote()), (Role::Candidate, 2, Some(id(1))));
-    assert_eq!(follower.sent(), [], "nothing leaves before its own vote is on disk");
+    assert_eq!(follower.sent(), [], "nothing is sent before the vote is durable");
     let request = Body::RequestVote { last: at(1, 2), transfer: false };
     follower.sync();
     assert_eq!(follower.sent(), [(2, 2, request.clone()), (3, 2, request)]);
@@ -134,7 +134,7 @@ fn a_follower_that_hears_nothing_stands_with_its_own_vote() {
 // §5.2: "wins an election if it receives votes from a majority"
 #[test]
 fn a_majority_of_votes_elects() {
-    // (members, votes of others, refusals, what comes of it)
+    // (members, votes from peers, rejections, expected role)
     let follower = Role::Follower { leader: None };
     let cases = [
         (1, 0, 0, Role::Leader),
@@ -159,7 +159,7 @@ fn a_majority_of_votes_elects() {
     }
 }
 
-// §5.2: a candidate's own vote, too, is one only once it is stored (thesis §3.8).
+// §5.2: a candidate's own vote also counts only once it is durable (thesis §3.8).
 #[test]
 fn a_candidate_counts_itself_only_once_its_vote_is_on_disk() {
     let mut alone = member(1, &[]);
@@ -175,13 +175,13 @@ fn a_member_votes_once_a_term() {
     let request = Body::RequestVote { last: Position::ZERO, transfer: false };
     let mut voter = member(3, &[]);
     voter.receive(2, 1, request.clone());
-    assert_eq!(voter.sent(), [], "a vote leaves only once it is on disk");
+    assert_eq!(voter.sent(), [], "the vote is sent only once it is durable");
     voter.sync();
     assert_eq!(voter.sent(), [(2, 1, Body::Vote { granted: true })]);
     voter.receive(3, 1, request.clone());
     assert_eq!(voter.sent(), [(3, 1, Body::Vote { granted: false })]);
     voter.receive(2, 1, request);
-    assert_eq!(voter.sent(), [(2, 1, Body::Vote { granted: true })], "asked again, it says the same");
+    assert_eq!(voter.sent(), [(2, 1, Body::Vote { granted: true })], "a repeated request gets the same response");
 }
 
 // §5.2: "It then sends heartbeat messages to all of the other servers"
@@ -238,12 +238,12 @@ fn election_timeouts_are_random_and_drawn_anew() {
             let span = raft.deadline().since(now);
             assert!(timeout <= span && span < timeout * 2, "{span:?}");
             drawn.insert(span);
-            // Its disk is quick: otherwise it would stop standing.
+            // Complete the write, because a member with a stalled disk stops campaigning.
             let ticket = out.iter().find_map(|out| if let Output::Persist(persist) = out { Some(persist.ticket) } else { None });
             raft.step(now, Input::Persisted { ticket: ticket.unwrap() }, &mut out);
         }
     }
-    assert!(drawn.len() > 490, "only {} different ones", drawn.len());
+    assert!(drawn.len() > 490, "only {} distinct timeouts", drawn.len());
 }
 
 // §5.3: "The leader appends the command to its log as a new entry"
@@ -269,7 +269,7 @@ fn a_command_is_written_and_sent_at_once() {
 // §5.3: "committed once the leader … has replicated it on a majority"
 #[test]
 fn an_entry_is_committed_at_a_majority_of_those_who_synced_it() {
-    // (members, others who hold it, whether the leader synced it, committed)
+    // (members, follower acks, whether the leader synced the entry, committed)
     let cases = [
         (1, 0, true, true),
         (1, 0, false, false),
@@ -296,7 +296,7 @@ fn an_entry_is_committed_at_a_majority_of_those_who_synced_it() {
         for follower in 2..2 + holders {
             leader.receive(follower, 1, Body::Appended { upto: 2 });
         }
-        assert_eq!(leader.raft.commit_index() == 2, committed, "{holders} others of {members}, synced here: {synced}");
+        assert_eq!(leader.raft.commit_index() == 2, committed, "{holders} follower acks, {members} members, leader synced: {synced}");
     }
 }
 
@@ -309,7 +309,7 @@ fn what_precedes_a_committed_entry_is_committed_with_it() {
         let term = leader.raft.term();
         let mut seen = applied(leader.receive(2, term, Body::Appended { upto: last }));
         while let Some(&last) = seen.last() {
-            // Entries from before the start come from the disk.
+            // Recovered entries are read from disk.
             let position = at(leader.raft.term_at(last).unwrap(), last);
             let more = applied(leader.step(Input::Applied { position }));
             if more.is_empty() {
@@ -327,7 +327,7 @@ fn what_precedes_a_committed_entry_is_committed_with_it() {
 fn followers_learn_what_is_committed_and_apply_it_in_order() {
     let mut follower = member(3, &[]);
     follower.receive(2, 1, append(Position::ZERO, &[(1, 1), (1, 2)], 1));
-    assert_eq!(applied(&follower.out), [] as [u64; 0], "nothing is applied that this member could forget");
+    assert_eq!(applied(&follower.out), [] as [u64; 0], "unsynced entries are not applied");
     follower.sync();
     assert_eq!(applied(&follower.out), [1]);
     follower.step(Input::Applied { position: at(1, 1) });
@@ -344,8 +344,8 @@ fn a_follower_that_is_down_is_sent_entries_until_it_answers() {
     cluster.isolate(lost);
     cluster.propose(leader, "a");
     cluster.run(millis(500));
-    assert_eq!(cluster.data(leader), ["a"], "clients are not held up");
-    // Without Pre-Vote it raised its term meanwhile, and disturbs once.
+    assert_eq!(cluster.data(leader), ["a"], "writes are not blocked");
+    // Without Pre-Vote, the isolated member has incremented its term and forces one election.
     cluster.heal();
     cluster.run(millis(5_000));
     assert_eq!(cluster.data(lost), ["a"]);
@@ -354,7 +354,7 @@ fn a_follower_that_is_down_is_sent_entries_until_it_answers() {
 // §5.3: "then it refuses the new entries"
 #[test]
 fn an_append_that_does_not_fit_is_refused() {
-    // (previous, whether the log 1 1 2 holds it)
+    // (previous, whether the log with terms 1 1 2 contains it)
     let cases = [(at(1, 2), true), (at(2, 3), true), (at(0, 0), true), (at(1, 3), false), (at(2, 4), false), (at(3, 2), false)];
     for (previous, fits) in cases {
         let mut follower = member(3, &[1, 1, 2]);
@@ -368,12 +368,12 @@ fn an_append_that_does_not_fit_is_refused() {
 // §5.3: "conflicting entries in follower logs will be overwritten"
 #[test]
 fn a_conflicting_tail_is_overwritten_and_nothing_else() {
-    // (previous, entries, what the log 1 1 2 becomes)
+    // (previous, entries, resulting terms of the log 1 1 2)
     let cases = [
         (at(2, 3), vec![(3, 4)], vec![1, 1, 2, 3]),
         (at(1, 1), vec![(3, 2)], vec![1, 3]),
         (at(0, 0), vec![(3, 1), (3, 2)], vec![3, 3]),
-        // Old news: what follows may be newer than this append.
+        // Stale appends must not truncate later entries.
         (at(0, 0), vec![(1, 1)], vec![1, 1, 2]),
         (at(1, 1), vec![(1, 2), (2, 3)], vec![1, 1, 2]),
         (at(1, 1), vec![], vec![1, 1, 2]),
@@ -431,7 +431,7 @@ fn backtracking_takes_one_probe_for_each_divergent_term() {
     let refused = cluster.members[&id(2)].seen.iter();
     let refused =
         refused.filter(|out| matches!(out, Output::Send { message: Message { body: Body::Refused { .. }, .. }, .. })).count();
-    assert!(refused <= 3, "{refused} probes were refused");
+    assert!(refused <= 3, "{refused} probes were rejected");
 }
 
 // §5.3: "A leader never overwrites or deletes entries in its own log"
@@ -488,7 +488,7 @@ fn an_old_terms_entry_commits_only_with_a_new_one() {
     for follower in [2, 3] {
         leader.receive(follower, term, Body::Appended { upto: 3 });
     }
-    assert_eq!(leader.raft.commit_index(), 3, "with its own entry, all before it");
+    assert_eq!(leader.raft.commit_index(), 3, "a current-term entry commits all earlier ones");
 }
 
 // §5.5: "Raft RPCs are idempotent, so this causes no harm."

@@ -1,4 +1,4 @@
-//! Linearizable reads, and leadership transfer at its edges.
+//! Linearizable reads, and edge cases of leadership transfer.
 
 use crate::support::{Cluster, Disk, Out, Single, at, id, millis};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ fn elected(members: u64, change: impl Fn(&mut Config)) -> Single {
     leader
 }
 
-/// It has committed and applied its first entry.
+/// Returns a leader that has committed and applied its no-op entry.
 fn established(members: u64, change: impl Fn(&mut Config)) -> Single {
     let mut leader = elected(members, change);
     for follower in 2..=members {
@@ -47,17 +47,17 @@ fn a_read_is_confirmed_by_a_quorum_that_was_asked_after_it_came() {
     let asked = contexts(&leader);
     assert_eq!(asked.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [2, 3, 4, 5]);
     let context = asked[0].1.clone();
-    // Came later: waits for the next round.
+    // A later read waits for the next round.
     assert_eq!(read(&mut leader, 2), []);
     assert_eq!(contexts(&leader), []);
     let echo = || Body::HeartbeatAck { context: context.clone() };
     assert_eq!(ready(leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() })), []);
     assert_eq!(ready(leader.receive(3, 1, echo())), []);
-    assert_eq!(ready(leader.receive(3, 1, echo())), [], "one member counts once");
+    assert_eq!(ready(leader.receive(3, 1, echo())), [], "duplicate acks count once");
     assert_eq!(ready(leader.receive(4, 1, echo())), [1]);
     let next = contexts(&leader);
     assert_ne!(next[0].1, context, "each round has its own context");
-    assert_eq!(ready(leader.receive(5, 1, echo())), [], "an old echo says nothing about the new round");
+    assert_eq!(ready(leader.receive(5, 1, echo())), [], "a stale ack does not confirm the new round");
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn a_new_leader_answers_only_after_its_first_commit() {
     assert_eq!(contexts(&leader), []);
     leader.receive(2, 1, Body::Appended { upto: 1 });
     let context = contexts(&leader)[0].1.clone();
-    assert_eq!(ready(leader.receive(2, 1, Body::HeartbeatAck { context })), [], "nor before it applied what it committed");
+    assert_eq!(ready(leader.receive(2, 1, Body::HeartbeatAck { context })), [], "the read index is not applied yet");
     assert_eq!(ready(leader.step(Input::Applied { position: at(1, 1) })), [1]);
 }
 
@@ -91,18 +91,18 @@ fn a_single_member_answers_at_once() {
 fn a_follower_asks_its_leader_and_asks_again() {
     let mut follower = Single::of_three(&[]);
     assert_eq!(read(&mut follower, 1), []);
-    assert_eq!(contexts(&follower), [], "nobody to ask");
+    assert_eq!(contexts(&follower), [], "no leader is known");
     let heartbeat = || Body::Heartbeat { commit: 0, context: Bytes::new() };
     follower.receive(2, 1, heartbeat());
     let first = contexts(&follower);
     assert_eq!((first.len(), first[0].0), (1, 2));
     read(&mut follower, 2);
-    assert_eq!(contexts(&follower), [], "one question at a time");
-    // No answer: it repeats the question.
+    assert_eq!(contexts(&follower), [], "only one request is in flight");
+    // Without a response, the follower retries.
     follower.now = follower.raft.deadline();
     follower.step(Input::Timeout);
     assert_eq!(contexts(&follower), first);
-    // Another leader is asked anew, for all that wait.
+    // A new leader gets a new request that covers all waiting reads.
     follower.receive(3, 2, heartbeat());
     let other = contexts(&follower);
     assert!(other.len() == 1 && other[0].0 == 3 && other[0].1 != first[0].1);
@@ -123,10 +123,10 @@ fn an_answer_that_takes_longer_than_a_followers_patience_counts() {
         follower.receive(2, 1, heartbeat());
     }
     let late = Body::ReadIndexReady { context: asked[0].1.clone(), index: 0 };
-    assert_eq!(ready(follower.receive(2, 1, late.clone())), [1], "2 came after the question");
+    assert_eq!(ready(follower.receive(2, 1, late.clone())), [1], "read 2 arrived after the request was sent");
     let next = contexts(&follower);
     assert!(next.len() == 1 && next[0].1 != asked[0].1);
-    assert_eq!(ready(follower.receive(2, 1, late)), [], "the answer to the repetition says nothing of 2");
+    assert_eq!(ready(follower.receive(2, 1, late)), [], "the response to the retry does not confirm read 2");
     assert_eq!(ready(follower.receive(2, 1, Body::ReadIndexReady { context: next[0].1.clone(), index: 0 })), [2]);
 }
 
@@ -136,7 +136,7 @@ fn a_follower_answers_only_what_it_has_applied() {
     let leader = cluster.elect();
     let follower = leader % 3 + 1;
     cluster.propose(leader, "a");
-    // The follower's disk has it late.
+    // Delay the follower's fsync.
     cluster.slow.insert(id(follower));
     cluster.settle();
     cluster.step(follower, Input::Read { id: ReadId(1) });
@@ -169,18 +169,18 @@ fn reads_outlive_the_leader_that_they_were_asked_of() {
 #[test]
 fn lease_reads_need_no_round_while_the_lease_holds() {
     let mut leader = established(3, |config| config.lease_reads = true);
-    assert_eq!(leader.raft.lease_until(), None, "nobody has echoed a heartbeat yet");
+    assert_eq!(leader.raft.lease_until(), None, "no heartbeat is acknowledged yet");
     leader.time_out();
     let sent = leader.now;
     let context = contexts(&leader)[0].1.clone();
     leader.now = leader.now + millis(30);
     leader.receive(2, 1, Body::HeartbeatAck { context });
-    // From the sending, not from the answer; shorter by twice the drift of 10 in 1000.
+    // The lease starts at the send time, not at the response, and is shortened by twice the 1% drift.
     let until = leader.raft.lease_until().unwrap();
     assert!(until > sent + millis(980) && until < sent + millis(981), "{until}");
     assert_eq!(read(&mut leader, 1), [1]);
     assert_eq!(contexts(&leader), []);
-    // Later, and told to hand over: another may be elected in spite of all leases.
+    // A transfer revokes the lease, because the target's election bypasses it.
     leader.step(Input::TransferLeadership { to: Some(id(2)) });
     assert_eq!(leader.raft.lease_until(), None);
     assert_eq!(read(&mut leader, 2), []);
@@ -191,12 +191,12 @@ fn a_transfer_waits_until_its_target_has_everything() {
     let mut leader = established(3, |_| {});
     leader.step(Input::Propose { commands: vec![Bytes::from_static(b"x")] });
     leader.step(Input::TransferLeadership { to: Some(id(2)) });
-    assert_eq!(leader.raft.next(), None, "no proposals meanwhile");
+    assert_eq!(leader.raft.next(), None, "proposals are blocked during a transfer");
     assert!(!leader.sent().iter().any(|(_, _, body)| *body == Body::TimeoutNow));
     leader.receive(2, 1, Body::Appended { upto: 2 });
     assert!(leader.sent().contains(&(2, 1, Body::TimeoutNow)));
     leader.receive(2, 1, Body::Appended { upto: 2 });
-    assert!(!leader.sent().iter().any(|(_, _, body)| *body == Body::TimeoutNow), "told once");
+    assert!(!leader.sent().iter().any(|(_, _, body)| *body == Body::TimeoutNow), "TimeoutNow is sent once");
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn a_transfer_ends_in_time() {
     let start = leader.now;
     leader.step(Input::TransferLeadership { to: Some(id(2)) });
     leader.now = leader.now + millis(500);
-    // Asking again does not extend it.
+    // A repeated request does not extend the deadline.
     leader.step(Input::TransferLeadership { to: Some(id(2)) });
     leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() });
     leader.receive(3, 1, Body::HeartbeatAck { context: Bytes::new() });
@@ -262,6 +262,6 @@ fn a_leader_that_answers_nonsense_spoils_no_read_but_the_one_it_answered() {
 fn a_question_too_long_to_be_kept_is_not() {
     let mut leader = established(3, |_| {});
     leader.receive(2, 0, Body::ReadIndex { context: vec![0; 1 << 20].into() });
-    assert_eq!(leader.decisions(), ["ignored a message of 2: its read has too long a context"]);
-    assert_eq!(contexts(&leader), [], "no round is opened for it");
+    assert_eq!(leader.decisions(), ["ignored a message from 2: ReadIndex context is too long"]);
+    assert_eq!(contexts(&leader), [], "no round is started");
 }

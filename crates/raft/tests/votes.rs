@@ -1,4 +1,4 @@
-//! Pre-votes, leases and early elections: who stands, who votes, who stays silent, and what they say about it.
+//! Pre-Vote, leases and early elections, and the decisions that they report.
 
 use crate::support::{Cluster, Disk, Single, at, id, millis};
 use bytes::Bytes;
@@ -27,7 +27,7 @@ fn a_pre_vote_changes_neither_term_nor_vote() {
     let mut voter = Single::of_three(&[1, 1]);
     for (candidate, term) in [(2, 2), (3, 2), (2, 7)] {
         voter.receive(candidate, term, ASK);
-        // Echoes the request's term, to several, and needs no sync.
+        // The grant echoes the request's term, is not exclusive, and needs no fsync.
         assert_eq!(voter.sent(), [(candidate, term, Body::PreVote { granted: true })]);
         assert_eq!((voter.raft.term(), voter.raft.vote()), (1, None));
     }
@@ -38,7 +38,7 @@ fn a_pre_vote_looks_at_the_log_as_a_vote_does() {
     for (last, granted) in [(at(1, 2), true), (at(1, 3), true), (at(2, 1), true), (at(1, 1), false), (at(0, 0), false)] {
         let mut voter = Single::of_three(&[1, 1]);
         voter.receive(2, 2, Body::RequestPreVote { last });
-        // A refusal carries the voter's own term.
+        // A rejection carries the voter's term.
         let term = if granted { 2 } else { 1 };
         assert_eq!(voter.sent(), [(2, term, Body::PreVote { granted })], "{last}");
     }
@@ -53,12 +53,12 @@ fn a_pre_candidate_raises_its_term_only_when_it_can_win() {
     assert!(candidate.sent().iter().all(|(_, term, _)| *term == 2));
     candidate.receive(2, 2, Body::PreVote { granted: true });
     candidate.receive(2, 2, Body::PreVote { granted: true });
-    assert_eq!(candidate.raft.role(), Role::PreCandidate, "one voter is counted once");
+    assert_eq!(candidate.raft.role(), Role::PreCandidate, "duplicate pre-votes count once");
     candidate.receive(3, 2, Body::PreVote { granted: true });
     assert_eq!((candidate.raft.role(), candidate.raft.term()), (Role::Candidate, 2));
     assert_eq!(candidate.sent(), []);
     candidate.sync();
-    assert_eq!(candidate.sent().len(), 4, "votes are asked for once the own one is on disk");
+    assert_eq!(candidate.sent().len(), 4, "vote requests are sent once the candidate's vote is durable");
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn a_lower_term_is_told_ours_and_not_ignored() {
     assert_eq!(voter.sent(), [(2, 4, Body::PreVote { granted: false })]);
     voter.receive(2, 3, REQUEST);
     assert_eq!(voter.sent(), [(2, 4, Body::Vote { granted: false })]);
-    // A leader of a lower term: an empty answer to an append frees a stuck candidate.
+    // A stale leader gets an empty append response, which unblocks a stuck candidate.
     voter.receive(2, 3, heartbeat());
     assert_eq!(voter.sent(), [(2, 4, Body::Appended { upto: 0 })]);
     let mut plain = with(|config| (config.pre_vote, config.check_quorum, config.vote_lease) = (false, false, false), &[4]);
@@ -93,7 +93,7 @@ fn a_voter_in_lease_answers_nobody() {
     assert_eq!(voter.sent(), []);
     assert_eq!(voter.raft.term(), 1);
     assert_eq!(voter.decisions(), ["refused 2 the vote of term 9: lease of 3 has 740 ms left"]);
-    // The leader said so itself: leases do not bind.
+    // A leadership transfer bypasses the lease.
     voter.receive(2, 9, Body::RequestVote { last: at(9, 9), transfer: true });
     voter.sync();
     assert_eq!(voter.sent(), [(2, 9, Body::Vote { granted: true })]);
@@ -138,16 +138,16 @@ fn a_refused_link_starts_an_election_at_once() {
     let mut follower = Single::of_three(&[1]);
     follower.receive(3, 1, heartbeat());
     follower.step(Input::Disconnected { peer: id(3), link: LinkKind::Peer, how: LinkLoss::Lost });
-    assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "a lost link says nothing");
+    assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "a lost link does not prove that the leader exited");
     follower.step(refused_link(2));
-    assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "not the leader's");
+    assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "member 2 is not the leader");
     follower.step(refused_link(3));
     assert_eq!((follower.raft.role(), follower.raft.term()), (Role::PreCandidate, 1));
     assert_eq!(follower.decisions(), ["stood for pre-vote of term 2: its link to 3 was refused"]);
     let off: [fn(&mut Config); 3] = [
         |config| config.early_election = false,
         |config| config.lease_reads = true,
-        // Without it one member that is wrong about the link would depose a healthy leader.
+        // Without Pre-Vote, a single false report would depose a healthy leader.
         |config| config.pre_vote = false,
     ];
     for change in off {
@@ -167,14 +167,14 @@ fn who_noticed_first_gets_the_word() {
     follower.step(refused_link(3));
     assert_eq!(follower.sent(), [(2, 2, Body::PreVote { granted: true })]);
     assert_eq!(follower.raft.role(), Role::Follower { leader: None });
-    // If nothing comes of it, it stands itself after a heartbeat.
+    // If no leader emerges within a heartbeat interval, this member campaigns.
     follower.time_out();
     assert_eq!((follower.now.as_nanos(), follower.raft.role()), (100_000_000, Role::PreCandidate));
 }
 
 #[test]
 fn of_two_that_notice_at_once_the_better_ranked_goes_first() {
-    // (own log, the other's last, whether we stand back)
+    // (local log, the other candidate's last entry, whether this member withdraws)
     let cases = [(&[1, 1][..], at(1, 2), true), (&[1], at(1, 2), true), (&[1, 1], at(1, 1), false)];
     for (terms, last, back) in cases {
         let mut follower = Single::of_three(terms);
@@ -187,7 +187,7 @@ fn of_two_that_notice_at_once_the_better_ranked_goes_first() {
             if back { vec![(2, 2, Body::PreVote { granted: true })] } else { vec![(2, 1, Body::PreVote { granted: false })] };
         assert_eq!(follower.sent(), answers);
     }
-    // With equal logs the greater id goes first.
+    // With equal logs, the higher id wins.
     let configuration = Configuration::of((1..=3).map(NodeId));
     let mut follower = Single::new(Config::new(id(2)), Disk::with_terms(&[1]).recovered(configuration));
     follower.receive(3, 1, heartbeat());
@@ -195,7 +195,7 @@ fn of_two_that_notice_at_once_the_better_ranked_goes_first() {
     follower.receive(1, 2, Body::RequestPreVote { last: at(1, 1) });
     assert_eq!(follower.raft.role(), Role::PreCandidate);
     assert_eq!(follower.sent(), [(1, 1, Body::PreVote { granted: false })]);
-    assert_eq!(follower.decisions(), ["refused 1 the pre-vote of term 2: stands itself, with an equal log and a greater id"]);
+    assert_eq!(follower.decisions(), ["refused 1 the pre-vote of term 2: this member is also campaigning, with an equal log and a higher id"]);
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn a_leader_steps_down_when_it_hears_too_few() {
         leader.now = leader.now + millis(100);
         leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() });
     }
-    assert_eq!(leader.raft.role(), Role::Leader, "not more than the timeout");
+    assert_eq!(leader.raft.role(), Role::Leader, "the timeout is not exceeded yet");
     leader.now = start + millis(1_001);
     leader.receive(3, 1, Body::HeartbeatAck { context: Bytes::new() });
     assert_eq!((leader.raft.role(), leader.raft.term()), (Role::Follower { leader: None }, 1));
@@ -269,7 +269,7 @@ fn a_leader_that_stood_still_waits_for_an_answer_however_far_away_the_others_are
     answered.step(leader.now, Input::Receive { from: id(2), message: ack }, &mut Vec::new());
     leader.now = leader.now + millis(101);
     leader.step(Input::Timeout);
-    assert_eq!(leader.raft.role(), Role::Follower { leader: None }, "nobody answered");
+    assert_eq!(leader.raft.role(), Role::Follower { leader: None }, "no follower responded");
     answered.step(leader.now, Input::Timeout, &mut Vec::new());
     assert_eq!(answered.role(), Role::Leader);
 }
@@ -282,7 +282,7 @@ fn members_that_stand_still_together_keep_their_leader() {
         cluster.run(millis(500));
         let term = cluster.raft(leader).term();
         cluster.now = cluster.now + millis(pause);
-        // Whoever wakes first: timers ended long ago, and what was said waits.
+        // Each member resumes with an overdue timer before any message is delivered.
         for member in [leader % 3 + 1, (leader + 1) % 3 + 1, leader] {
             cluster.step(member, Input::Timeout);
         }
@@ -304,7 +304,8 @@ fn who_is_always_late_stands_all_the_same() {
     assert_eq!(follower.raft.role(), Role::PreCandidate);
 }
 
-/// A leader whose first entry is never synced, after so many heartbeats. The others say that they have it from `from` on.
+/// Runs a leader whose first entry never syncs for `heartbeats` intervals. The followers acknowledge the entry starting at
+/// interval `from`.
 fn with_a_hanging_disk(heartbeats: u64, from: u64) -> Single {
     let mut leader = Single::of_three(&[]);
     leader.elect();
@@ -323,24 +324,24 @@ fn a_leader_whose_disk_alone_hangs_hands_over_and_then_steps_down() {
     let mut leader = with_a_hanging_disk(10, 1);
     assert!(leader.raft.role() == Role::Leader && leader.raft.next().is_some());
     leader.time_out();
-    assert!(leader.decisions().contains(&"hands over to a better one: its log write has been open for 1.0 s".into()));
+    assert!(leader.decisions().contains(&"hands over leadership: its log write has been open for 1.0 s".into()));
     assert!(leader.sent().contains(&(2, 1, Body::TimeoutNow)));
     for _ in 0..11 {
         leader.now = leader.now + millis(100);
         leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() });
         leader.receive(3, 1, Body::HeartbeatAck { context: Bytes::new() });
     }
-    assert_eq!(leader.raft.role(), Role::Follower { leader: None }, "nobody took over");
-    // Nor does it stand again: it could not vote for itself.
+    assert_eq!(leader.raft.role(), Role::Follower { leader: None }, "steps down after the transfer fails");
+    // The member does not campaign again, because it could not persist its vote.
     leader.time_out();
     assert_eq!((leader.raft.role(), leader.raft.term()), (Role::Follower { leader: None }, 1));
-    assert!(leader.decisions()[0].starts_with("did not stand: its log write has been open for"));
+    assert!(leader.decisions()[0].starts_with("cannot campaign: its log write has been open for"));
 }
 
 #[test]
 fn a_leader_stays_where_all_disks_are_slow() {
-    assert_eq!(with_a_hanging_disk(50, 51).raft.role(), Role::Leader, "nobody would do better");
-    // The others took 600 ms: so may this one, and longer.
+    assert_eq!(with_a_hanging_disk(50, 51).raft.role(), Role::Leader, "no follower has a faster disk");
+    // The followers took 600 ms, which extends the leader's deadline.
     let mut leader = with_a_hanging_disk(18, 6);
     assert_eq!(leader.raft.role(), Role::Leader);
     let mut hands_over = false;
@@ -349,7 +350,7 @@ fn a_leader_stays_where_all_disks_are_slow() {
         leader.step(Input::Timeout);
         hands_over |= leader.sent().contains(&(2, 1, Body::TimeoutNow));
     }
-    assert!(hands_over, "but not for ever");
+    assert!(hands_over, "leadership is eventually transferred");
 }
 
 #[test]
@@ -360,7 +361,7 @@ fn members_without_terms_vote_at_once_and_a_restarted_voter_waits_only_for_lease
     assert_eq!(voter.sent().len(), 1);
     let mut voter = with(|config| config.lease_reads = true, &[1]);
     voter.receive(2, 2, REQUEST);
-    assert_eq!(voter.decisions(), ["refused 2 the vote of term 2: a lease promised earlier may have 1.0 s left"]);
+    assert_eq!(voter.decisions(), ["refused 2 the vote of term 2: a previously granted lease may have 1.0 s left"]);
     voter.now = voter.now + millis(1_000);
     voter.receive(2, 2, REQUEST);
     voter.sync();
@@ -375,7 +376,7 @@ fn a_member_that_lost_its_memory_abstains_until_a_leader_brought_it_up_to_date()
     wiped.now = wiped.now + millis(100_000);
     wiped.step(Input::Timeout);
     assert_eq!(wiped.raft.role(), Role::Follower { leader: None });
-    // It follows, and asks the leader for its word; but it confirms only what is committed without it.
+    // The member follows the leader and requests a read index, but acknowledges only committed entries.
     let entries = vec![crate::support::entry(3, 1, ""), crate::support::entry(5, 2, "")];
     wiped.receive(2, 5, Body::Append { previous: Position::ZERO, entries, commit: 1 });
     wiped.sync();
@@ -385,14 +386,14 @@ fn a_member_that_lost_its_memory_abstains_until_a_leader_brought_it_up_to_date()
         sent.iter().find_map(|(_, _, body)| if let Body::ReadIndex { context } = body { Some(context.clone()) } else { None });
     wiped.receive(2, 5, Body::Heartbeat { commit: 1, context: Bytes::from_static(b"who follows me?") });
     assert_eq!(wiped.sent(), [(2, 5, Body::HeartbeatAck { context: Bytes::new() })]);
-    // The leader's word came, but not yet what it counts on.
+    // The read index is confirmed, but not yet committed locally.
     wiped.receive(2, 5, Body::ReadIndexReady { context: context.unwrap(), index: 2 });
     assert!(wiped.raft.abstains());
     wiped.receive(2, 5, Body::Heartbeat { commit: 2, context: Bytes::new() });
-    assert!(wiped.raft.abstains(), "not before it is written down");
+    assert!(wiped.raft.abstains(), "abstains until the hard state is durable");
     wiped.sync();
     assert!(!wiped.raft.abstains());
-    assert_eq!(wiped.raft.vote(), Some(id(2)), "this term is won already");
+    assert_eq!(wiped.raft.vote(), Some(id(2)), "the vote goes to the current leader");
 }
 
 #[test]
@@ -413,7 +414,7 @@ fn a_message_from_oneself_or_of_no_term_is_ignored() {
     let mut member = Single::of_three(&[1]);
     for (from, term) in [(1, 9), (2, 0), (2, u64::MAX)] {
         member.receive(from, term, heartbeat());
-        assert_eq!((member.raft.term(), member.raft.leader()), (1, None), "term {term} of {from}");
+        assert_eq!((member.raft.term(), member.raft.leader()), (1, None), "term {term} from {from}");
     }
 }
 
@@ -427,7 +428,7 @@ fn nobody_answers_before_anybody_was_asked() {
     for liar in [2, 3] {
         candidate.receive(liar, 1, Body::Vote { granted: true });
     }
-    assert_eq!(candidate.raft.role(), Role::Candidate, "its own vote is not on disk, so its requests have not left");
+    assert_eq!(candidate.raft.role(), Role::Candidate, "no requests are sent before the candidate's vote is durable");
     candidate.out = stood;
     candidate.sync();
     candidate.receive(2, 1, Body::Vote { granted: true });

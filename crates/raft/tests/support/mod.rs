@@ -1,5 +1,5 @@
-//! A few members, a network that delivers in order, and disks that sync when told to.
-#![allow(unreachable_pub, reason = "a module of one program")]
+//! Test harness: a cluster with in-order message delivery and disks that sync on demand.
+#![allow(unreachable_pub, reason = "module of a test binary")]
 
 use bytes::Bytes;
 use consensus::{
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 pub type Out = Output<Message, Decision>;
 
-/// What outlives a crash.
+/// A member's durable state.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
     pub promise: Promise,
@@ -33,7 +33,7 @@ impl Disk {
         Disk { promise, log, ..Disk::default() }
     }
 
-    /// The position of an entry that it holds, or of what the log begins after.
+    /// The position of the entry at `index`, or the base if that entry is compacted.
     pub fn position(&self, index: u64) -> Position {
         match index.checked_sub(self.base.index) {
             None | Some(0) => self.base,
@@ -41,14 +41,14 @@ impl Disk {
         }
     }
 
-    /// Forgets the log up to `index`.
+    /// Drops the entries up to and including `index`.
     pub fn cut(&mut self, index: u64) {
         let base = self.position(index);
         self.log.drain(..(index - self.base.index) as usize);
         self.base = base;
     }
 
-    /// A snapshot takes the place of everything.
+    /// Replaces the log and the applied state with a snapshot.
     pub fn install(&mut self, position: Position) {
         self.base = position;
         self.applied = position;
@@ -63,7 +63,7 @@ impl Disk {
             let base = self.base.index;
             self.log.truncate((append.after.index - base) as usize);
             let last = self.log.last().map_or(self.base, |entry| entry.position);
-            assert_eq!(last, append.after, "an append does not follow what the disk holds");
+            assert_eq!(last, append.after, "append is not contiguous with the log on disk");
             self.log.extend(append.entries);
         }
     }
@@ -86,23 +86,23 @@ impl Disk {
     }
 }
 
-/// The members, as the tests' state machine keeps them.
+/// The membership tracked by the test state machine.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Members {
     pub new: Configuration,
-    /// While several members change at once: the voters of before.
+    /// The outgoing voters of a joint configuration.
     pub old: BTreeSet<NodeId>,
 }
 
 impl Members {
-    /// Applies a change: "add 4", "learn 4", "remove 4", several with commas between, or "end".
+    /// Applies a change: "add 4", "learn 4", "remove 4", a comma-separated list of these, or "end".
     pub fn change(&mut self, change: &[u8]) {
         let change = std::str::from_utf8(change).unwrap();
         let before = std::mem::take(&mut self.old);
         if change == "end" {
             return;
         }
-        assert!(before.is_empty(), "{change} while two configurations are in force");
+        assert!(before.is_empty(), "{change} during a joint configuration");
         let voters = self.new.voters.clone();
         for part in change.split(", ") {
             let (verb, number) = part.split_once(' ').unwrap();
@@ -124,7 +124,7 @@ impl Members {
         (!self.old.is_empty()).then(|| Joint::new(self.old.clone(), self.new.clone()).ended_by("end".into()))
     }
 
-    /// What a member is told that starts here.
+    /// The configuration to pass in `Recovered`.
     pub fn configuration(&self) -> Configuration {
         self.joint().map_or_else(|| self.new.clone(), |joint| joint.members().clone())
     }
@@ -133,7 +133,6 @@ impl Members {
         self.new.contains(member) || self.old.contains(&member)
     }
 
-    /// Whether these decide.
     pub fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         self.new.is_quorum(&holds) && (self.old.is_empty() || Configuration::of(self.old.clone()).is_quorum(&holds))
     }
@@ -141,12 +140,11 @@ impl Members {
 
 pub struct Member {
     pub raft: Raft,
-    /// With what it will start again.
+    /// Settings for the next restart.
     pub config: Config,
     pub disk: Disk,
-    /// Writes that are open.
     pub open: VecDeque<Persist>,
-    /// Everything that it ever asked for.
+    /// All outputs emitted so far.
     pub seen: Vec<Out>,
     pub applied: Vec<Entry>,
     pub ready: Vec<ReadId>,
@@ -159,16 +157,16 @@ pub struct Member {
     pub fetches: usize,
 }
 
-/// The members and what lies between them.
+/// The members and their network.
 pub struct Cluster {
     pub now: Instant,
-    /// The members after each change that somebody has applied, by its index; the founders at 0.
+    /// The membership after each applied change, by log index. Index 0 has the initial members.
     pub changes: BTreeMap<u64, Members>,
     pub members: BTreeMap<NodeId, Member>,
     pub wire: VecDeque<(NodeId, NodeId, Message)>,
-    /// Links that lose everything: (from, to).
+    /// Links that drop all messages, as (from, to).
     pub cut: BTreeSet<(NodeId, NodeId)>,
-    /// Members whose disks do not sync by themselves.
+    /// Members whose disks sync only on demand.
     pub slow: BTreeSet<NodeId>,
     pub down: BTreeSet<NodeId>,
 }
@@ -189,7 +187,7 @@ pub fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// One member alone, with the outputs of its last step.
+/// A member tested in isolation, with the outputs of its last step.
 pub struct Single {
     pub raft: Raft,
     pub now: Instant,
@@ -221,7 +219,7 @@ impl Single {
         self.step(Input::Receive { from: id(from), message: Message { term, body } })
     }
 
-    /// Confirms everything that the last step wrote, and keeps both steps' outputs.
+    /// Completes the last step's writes, and keeps the outputs of both steps.
     pub fn sync(&mut self) -> &[Out] {
         let tickets =
             self.out.iter().filter_map(|out| if let Output::Persist(persist) = out { Some(persist.ticket) } else { None });
@@ -233,7 +231,7 @@ impl Single {
         &self.out
     }
 
-    /// Lets its timer end.
+    /// Advances the clock to the next deadline and fires the timer.
     pub fn time_out(&mut self) -> &[Out] {
         self.now = self.raft.deadline().max(self.now);
         self.step(Input::Timeout)
@@ -250,7 +248,7 @@ impl Single {
             .collect()
     }
 
-    /// Makes it leader of its next term, with the votes of everybody.
+    /// Elects this member in the next term by granting all its vote requests.
     pub fn elect(&mut self) -> &mut Single {
         self.time_out();
         let others: Vec<NodeId> = self.raft.configuration().voters.iter().copied().filter(|&it| it != self.raft.id()).collect();
@@ -340,7 +338,7 @@ impl Cluster {
         }
     }
 
-    /// Who the members are once this entry is applied.
+    /// The membership as of `index`.
     pub fn members_at(&self, index: u64) -> &Members {
         self.changes.range(..=index).next_back().unwrap().1
     }
@@ -419,13 +417,13 @@ impl Cluster {
                     Output::Told { from, note } => member.told.push((from, note)),
                     Output::ChangeRole { epoch, role } => member.roles.push((epoch, role)),
                     Output::Explain(decision) => member.decisions.push(decision),
-                    Output::Connect { .. } | Output::Disconnect { .. } => unreachable!("Raft's links stand by themselves"),
+                    Output::Connect { .. } | Output::Disconnect { .. } => unreachable!("Raft does not manage links"),
                 }
             }
         }
     }
 
-    /// Syncs what a slow disk has open.
+    /// Completes the pending writes of a slow disk.
     pub fn sync(&mut self, number: u64) {
         let member = self.member(number);
         let mut last = None;
@@ -438,7 +436,7 @@ impl Cluster {
         }
     }
 
-    /// Delivers until nothing is on its way.
+    /// Delivers messages until none are in flight.
     pub fn settle(&mut self) {
         for _ in 0..100_000 {
             let Some((from, to, message)) = self.wire.pop_front() else { return };
@@ -446,10 +444,10 @@ impl Cluster {
                 self.step(to.0, Input::Receive { from, message });
             }
         }
-        panic!("messages never end");
+        panic!("the cluster did not quiesce");
     }
 
-    /// Lets time pass, with every timer on the way.
+    /// Advances the clock, firing timers as they expire.
     pub fn run(&mut self, span: Duration) {
         let end = self.now + span;
         loop {
@@ -465,13 +463,13 @@ impl Cluster {
         self.now = end;
     }
 
-    /// Lets this member's timer end.
+    /// Advances the clock to a member's deadline and fires its timer.
     pub fn time_out(&mut self, number: u64) {
         self.now = self.now.max(self.raft(number).deadline());
         self.step(number, Input::Timeout);
     }
 
-    /// Runs until somebody leads the highest term that is led.
+    /// Runs until there is a leader, and returns the one with the highest term.
     pub fn elect(&mut self) -> u64 {
         for _ in 0..100 {
             self.run(millis(100));
@@ -479,7 +477,7 @@ impl Cluster {
                 return leader;
             }
         }
-        panic!("nobody is elected");
+        panic!("no leader was elected");
     }
 
     pub fn leader(&self) -> Option<u64> {
@@ -492,12 +490,12 @@ impl Cluster {
         self.step(number, Input::Propose { commands: vec![Bytes::copy_from_slice(data.as_bytes())] });
     }
 
-    /// Asks a leader for other members.
+    /// Proposes a membership change.
     pub fn change(&mut self, number: u64, change: &str) {
         self.step(number, Input::Reconfigure { change: Bytes::copy_from_slice(change.as_bytes()) });
     }
 
-    /// A member comes that has nothing, and knows of nobody but the founders.
+    /// Starts a new member with an empty disk and the initial configuration.
     pub fn join(&mut self, number: u64) {
         let config = Config { id: id(number), ..self.raft(1).config().clone() };
         self.start(config, Disk::default(), self.members_at(0).configuration());
@@ -523,7 +521,7 @@ impl Cluster {
         self.cut.clear();
     }
 
-    /// kill -9: its links are refused.
+    /// Simulates `kill -9`: peers see their connections refused.
     pub fn kill(&mut self, number: u64) {
         self.down.insert(id(number));
         let others: Vec<u64> = self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
