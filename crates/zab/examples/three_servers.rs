@@ -1,8 +1,8 @@
-//! Three servers in one process: they elect a leader, replicate, lose the leader, go on, and take it back.
+//! Three servers in one process elect a leader, replicate transactions, survive the leader's crash and let it rejoin.
 //!
 //!     cargo run -p zab --example three_servers
 //!
-//! Disks, network and clock are plain values here, so every run prints the same story.
+//! Disks, network and clock are simulated, so the output is deterministic.
 
 use bytes::Bytes;
 use consensus::{
@@ -31,7 +31,7 @@ fn main() {
 
     for id in SERVERS {
         let held = &ensemble.running[&id].machine;
-        ensemble.tell(id, &format!("holds {}", held.join(", ")));
+        ensemble.tell(id, &format!("has applied {}", held.join(", ")));
         assert_eq!(*held, ["red", "green", "blue", "cyan", "pink"]);
     }
 }
@@ -40,16 +40,16 @@ fn main() {
 #[derive(Default)]
 struct Ensemble {
     now: Instant,
-    /// What is to happen next: to which server, and what. Network and disks put their events here.
+    /// Pending network and disk events, each with its target server.
     events: VecDeque<(NodeId, Input<Message>)>,
-    /// The quorum links that stand, each in both directions.
+    /// Established quorum links, stored in both directions.
     links: BTreeSet<(NodeId, NodeId)>,
     running: BTreeMap<NodeId, Server>,
-    /// A disk outlives its server's process.
+    /// Disks survive a crash.
     disks: BTreeMap<NodeId, Disk>,
 }
 
-/// What is lost when the process dies.
+/// A server's volatile state.
 struct Server {
     zab: Zab,
     /// The state machine: the list of all commands.
@@ -57,13 +57,13 @@ struct Server {
 }
 
 impl Ensemble {
-    /// Handles one event. If there is none, time passes until the first deadline of any server.
+    /// Handles one event. If there is none, advances the clock to the earliest deadline.
     fn turn(&mut self) {
         self.now = self.now + Duration::from_micros(100);
-        assert!(self.now < Instant::ZERO + Duration::from_secs(60), "this takes too long");
+        assert!(self.now < Instant::ZERO + Duration::from_secs(60), "timed out");
         let (id, input) = self.events.pop_front().unwrap_or_else(|| {
             let deadlines = self.running.iter().map(|(&id, server)| (server.zab.deadline(), id));
-            let (deadline, id) = deadlines.min().expect("a server runs");
+            let (deadline, id) = deadlines.min().expect("at least one server is running");
             self.now = self.now.max(deadline);
             (id, Input::Timeout)
         });
@@ -77,7 +77,7 @@ impl Ensemble {
 
     fn carry_out(&mut self, id: NodeId, output: Output<Message, zab::Decision>) {
         match output {
-            // `Persisted` comes after the sync, never before: `zab` then sends the acknowledgements that depend on this write.
+            // Report `Persisted` only after the fsync: it releases the acknowledgements that depend on this write.
             Output::Persist(persist) => {
                 let ticket = persist.ticket;
                 self.disks.entry(id).or_default().write(persist);
@@ -85,12 +85,12 @@ impl Ensemble {
             }
             Output::Send { to, message } => self.send(id, to, message),
             Output::Apply { entries } => {
-                let position = entries.last().expect("there is always one").position;
+                let position = entries.last().expect("Apply is never empty").position;
                 let commands = entries.iter().map(|entry| String::from_utf8_lossy(&entry.data).into_owned());
-                self.running.get_mut(&id).expect("it runs").machine.extend(commands);
+                self.running.get_mut(&id).expect("server is running").machine.extend(commands);
                 self.events.push_back((id, Input::Applied { position }));
             }
-            // A learner wants a quorum link to its leader. Both ends are told when it stands.
+            // A learner opens a quorum link to its leader. Notify both ends once it is established.
             Output::Connect { peer, link } if self.running.contains_key(&peer) => {
                 self.links.extend([(id, peer), (peer, id)]);
                 let connected = |peer| Input::Connected { peer, link, incarnation: 0 };
@@ -100,12 +100,13 @@ impl Ensemble {
             Output::Disconnect { peer, why, .. } => self.close(id, peer, why),
             Output::Explain(decision) => self.tell(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
-            // `Fetch` and snapshots are for longer logs; `ReadReady`, `Drop` and `Told` are answers to inputs that nobody gives here.
-            other => unreachable!("nothing here leads to {other:?}"),
+            // The log is too short to need `Fetch` or snapshots, and no input in this example results in `ReadReady`, `Drop` or
+            // `Told`.
+            other => unreachable!("unexpected output {other:?}"),
         }
     }
 
-    /// Nobody asks for election links: the driver opens them when there is something to send.
+    /// Election links need no `Output::Connect`: the driver opens them on demand.
     fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
         match message.link() {
             LinkKind::Election if !self.running.contains_key(&to) => {
@@ -116,7 +117,8 @@ impl Ensemble {
         }
     }
 
-    /// `id` closes its quorum link to `peer`, or dies. It reads no more of it. The peer reads what was sent before, then the end.
+    /// Closes the quorum link from `id` to `peer`. `id` discards unread packets; `peer` receives those already sent, then the
+    /// disconnect.
     fn close(&mut self, id: NodeId, peer: NodeId, how: LinkLoss) {
         if self.links.remove(&(id, peer)) && self.links.remove(&(peer, id)) {
             let unread = |input: &_| matches!(input, Input::Receive { from, message: Message::Packet(_) } if *from == peer);
@@ -125,7 +127,7 @@ impl Ensemble {
         }
     }
 
-    /// Starts a server with what is on its disk. The first time that is nothing.
+    /// Starts a server from its disk, which is empty on the first start.
     fn start(&mut self, id: NodeId) {
         self.tell(id, "starts");
         let recovered = self.disks.entry(id).or_default().recovered();
@@ -133,7 +135,7 @@ impl Ensemble {
         self.running.insert(id, Server { zab, machine: Vec::new() });
     }
 
-    /// Kills a server's process. Its leader or followers notice that nobody listens at its address any more.
+    /// Kills a server. Its leader or followers see their connections refused.
     fn kill(&mut self, id: NodeId) {
         self.tell(id, "dies");
         self.running.remove(&id);
@@ -143,7 +145,7 @@ impl Ensemble {
         }
     }
 
-    /// Waits for a leader and gives it commands. `next()` is `Some` on a leader that takes them.
+    /// Waits for a leader and proposes `commands`. `next()` is `Some` on a leader that accepts proposals.
     fn propose(&mut self, commands: &[&'static str]) -> NodeId {
         let leader = loop {
             match self.running.values().find(|server| server.zab.next().is_some()) {
@@ -151,7 +153,7 @@ impl Ensemble {
                 None => self.turn(),
             }
         };
-        self.tell(leader, &format!("is asked to add {}", commands.join(", ")));
+        self.tell(leader, &format!("proposes {}", commands.join(", ")));
         let commands = commands.iter().map(|&command| Bytes::from(command)).collect();
         self.events.push_back((leader, Input::Propose { commands }));
         leader
@@ -168,12 +170,12 @@ impl Ensemble {
     }
 }
 
-/// The connection was refused: no process listens there.
+/// The input for a refused connection.
 fn refused(peer: NodeId, link: LinkKind) -> Input<Message> {
     Input::Disconnected { peer, link, how: LinkLoss::Refused }
 }
 
-/// What a server must find again after a crash: its promise, and the whole log.
+/// A server's durable state.
 #[derive(Default)]
 struct Disk {
     promise: Promise,
@@ -181,7 +183,7 @@ struct Disk {
 }
 
 impl Disk {
-    /// The log comes before the promise. A crash between the two is harmless only in this order.
+    /// Writes the log before the hard state. Only this order is crash-safe.
     fn write(&mut self, persist: Persist) {
         if let Some(Append { after, entries }) = persist.append {
             self.log.retain(|entry| entry.position <= after);

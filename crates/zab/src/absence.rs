@@ -1,8 +1,9 @@
-//! Handles a pause of this server, for example when its machine was migrated, suspended or starved.
+//! Handles a process pause, for example from VM migration, suspension or CPU starvation.
 //!
-//! After the pause its clock has jumped, and the peers seem silent. Java counts ticks, and a process that stands still counts none (`Leader.lead`'s
-//! loop). Here a server whose timer expired long ago gives its peers half of their timeout again. By then it has read its pending messages, and the
-//! next pings are answered. This happens only once per silence, so a machine that is always late still detects failures.
+//! After a pause the clock has jumped, so all peers appear to have timed out. Java counts ticks, which do not advance during a
+//! pause (the loop in `Leader.lead`). Here, a server whose timer is long overdue grants its peers another half timeout, enough to
+//! process queued messages and receive the next ping replies. The extension is not repeated until the peers have responded, so a
+//! persistently slow host still detects failures.
 
 use crate::learner::Stage;
 use crate::mutant::Mutant;
@@ -11,13 +12,13 @@ use crate::{Decision, Zab, follow};
 use consensus::Instant;
 use core::time::Duration;
 
-/// A moment that does not lie longer ago than `most`.
+/// Clamps `time` to at most `age_max` before `now`.
 fn at_most(most: Duration, moment: Instant, now: Instant) -> Instant {
     if now.since(moment) > most { now - most } else { moment }
 }
 
 impl Zab {
-    /// Whether this server's timer ended so long ago that it cannot have run meanwhile.
+    /// Extends peer and disk timeouts if a timer is so overdue that the process must have been paused.
     pub(crate) fn notice_absence(&mut self) {
         if self.config.is_bent(Mutant::BlamesOthersForAbsence) {
             return;

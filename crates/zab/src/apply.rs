@@ -1,36 +1,35 @@
 //! Passes entries to the state machine, and decides when clients may be served.
 //!
-//! Applied is what is known to be committed and is synced here, so that what the machine holds is never cut and a snapshot never
-//! holds more than the log. After a restart nothing beyond the snapshot is: the tail of the log is history, not state, until the
-//! leader of the next epoch has said what becomes of it (DESIGN 12). Java's servers replay all of it, and reload when they must cut.
-//! The exception is in `read_only`.
+//! An entry is applied only when it is both committed and locally durable, so applied entries are never truncated and a snapshot
+//! is never ahead of the log. After a restart, entries past the snapshot stay unapplied until the next leader commits or
+//! truncates them (DESIGN 12). Java replays the whole log instead, and reloads on truncation. See `read_only` for the exception.
 
 use crate::role::RoleState;
 use crate::{Zab, follow};
 use alloc::vec::Vec;
 use consensus::{Entry, Fetch, FetchRecipient, Output, Position, Snapshot};
 
-/// An answer that brings nothing new with so much room has nothing to bring.
+/// Maximum fetch budget. If a fetch of this size returns no new entry, there is none.
 pub(crate) const READ_BYTES_LIMIT: usize = 1 << 30;
 
 /// A pending read of old entries for the state machine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingReadForApply {
-    /// The last of them at most.
+    /// Inclusive upper bound.
     last: Position,
-    /// So many bytes at most.
+    /// Maximum number of bytes.
     budget: usize,
-    /// A snapshot took the place of that log meanwhile.
+    /// Set if a snapshot replaced the log during the read.
     pub(crate) void: bool,
 }
 
 impl Zab {
-    /// What the machine holds, or will hold before it hears of anything else.
+    /// The state machine's position once the in-flight batch is applied.
     pub(crate) fn applied_or_applying(&self) -> Position {
         self.applying.map_or(self.applied, |applying| applying.max(self.applied))
     }
 
-    /// Hands the next entries to the machine.
+    /// Passes the next batch of entries to the state machine.
     pub(crate) fn advance_apply(&mut self) {
         let upto = self.apply_limit();
         if self.applying.is_some() || self.applied >= upto || self.installing.is_some() || self.reading.is_some() {
@@ -56,7 +55,7 @@ impl Zab {
                 self.applying = Some(last.position);
                 self.out.push(Output::Apply { entries });
             }
-            // A position that no transaction stands for: an epoch in which nothing was written.
+            // The position marks an epoch without transactions.
             None => self.applied = upto,
         }
     }
@@ -67,26 +66,25 @@ impl Zab {
         self.out.push(Output::Fetch(Fetch { reader: FetchRecipient::Machine, first, last, budget }));
     }
 
-    /// The disk's answer for the machine.
     pub(crate) fn on_fetched_for_machine(&mut self, mut entries: Vec<Entry>) {
         let Some(PendingReadForApply { last, budget, void: false }) = self.reading.take() else { return };
         let applied = self.applied;
         let reaches_back = entries.first().is_some_and(|entry| entry.position <= applied);
         entries.retain(|entry| entry.position > applied && entry.position <= last);
-        // What is applied already may have used the budget up: then what follows needs more.
+        // Entries that are already applied may have exhausted the budget. Retry with a larger one.
         if entries.is_empty() && reaches_back && budget < READ_BYTES_LIMIT {
             return self.read_for_machine(last, budget.saturating_mul(16));
         }
-        // This server's own log: to skip what it has lost would make this server differ from all others.
+        // Skipping a gap in the local log would make this server diverge.
         let continues = entries
             .first()
             .map_or(reaches_back || last.index == 0, |entry| reaches_back || applied.precedes_zxid(entry.position));
-        assert!(continues, "the log does not hold what follows {applied}");
+        assert!(continues, "log has a gap after {applied}");
         self.apply(entries, last);
     }
 
     pub(crate) fn on_applied(&mut self, position: Position) {
-        // A machine that was replaced meanwhile has nothing to say.
+        // Ignore a report from a state machine that has since been replaced.
         let Some(applying) = self.applying.filter(|&applying| position <= applying && position > self.applied) else { return };
         self.applied = position;
         if position == applying {
@@ -94,7 +92,7 @@ impl Zab {
         }
     }
 
-    /// Whether clients may be served: in the broadcast phase, with everything applied that came before it.
+    /// Whether clients may be served: the broadcast phase has begun and all earlier entries are applied.
     pub(crate) fn is_serving(&self) -> bool {
         match &self.is {
             RoleState::Looking(_) => false,
@@ -103,8 +101,8 @@ impl Zab {
         }
     }
 
-    /// Earlier lists of servers may count no more once this server serves. An observer behind a follower is not sure under which leader it does,
-    /// and takes the others' word for it.
+    /// Prunes obsolete server lists once this server is serving. An observer connected to a master cannot be sure of the leader,
+    /// so it relies on the lists that its peers report.
     pub(crate) fn let_go_of_lists(&mut self) {
         if self.memberships.is_none()
             && self.is_serving()
@@ -116,14 +114,14 @@ impl Zab {
     }
 
     pub(crate) fn on_snapshot_taken(&mut self, snapshot: &Snapshot) {
-        // A later one may have been installed meanwhile; an earlier one is not the newest any more.
+        // A newer snapshot may have been installed in the meantime.
         if snapshot.position <= self.applied {
             self.snapshot = self.snapshot.max(snapshot.position);
         }
     }
 
-    /// Memory holds the newest entries only. What is not synced here cannot be read back, and observers get what is
-    /// committed from memory.
+    /// Evicts old entries from memory. Keeps unsynced entries, which cannot be read back, and uncommitted ones, which are later
+    /// sent to observers from memory.
     pub(crate) fn shrink_history(&mut self) {
         let upto = match &self.is {
             RoleState::Leading(leading) if leading.is_established() => self.disk.synced().min(self.committed),

@@ -17,7 +17,7 @@ impl Zab {
     /// The position of the next proposal.
     pub(crate) fn next_position(&self) -> Option<Position> {
         let RoleState::Leading(leading) = &self.is else { return None };
-        // What earlier epochs left must be applied before a transaction can be prepared against it.
+        // Entries from earlier epochs must be applied before new transactions can be prepared.
         if !leading.is_established() || self.applied < leading.initial || leading.successor.is_some() {
             return None;
         }
@@ -28,7 +28,7 @@ impl Zab {
         (open && !self.waits_for_forwarder(leading)).then_some(next)
     }
 
-    /// The leader proposes (Zab paper, step l.3.1): to all followers that it has brought up to date, while its own disk writes.
+    /// Sends proposals to all synchronized followers, in parallel with the local write (Zab paper, step l.3.1).
     pub(crate) fn on_propose(&mut self, commands: Vec<Bytes>) {
         let next = self.next_position().filter(|next| next.index + commands.len() as u64 <= u64::from(u32::MAX));
         let Some(mut position) = next else {
@@ -55,7 +55,7 @@ impl Zab {
         self.dismiss_who_lags();
     }
 
-    /// A learner's log holds everything up to here.
+    /// Handles a learner's cumulative ACK.
     pub(crate) fn on_ack(&mut self, from: NodeId, position: Position) {
         let last = self.history.last();
         let RoleState::Leading(leading) = &mut self.is else { return };
@@ -70,25 +70,26 @@ impl Zab {
                 self.establish();
                 self.let_serve();
             }
-            // It acknowledges UPTODATE as well, which says nothing new; and an observer is not asked.
+            // Ignore the redundant ACK of UPTODATE, and ACKs from observers.
             Stage::Acked | Stage::Serving if position.index == 0 || !learner.counts => {}
-            // Java's followers up to 3.8.4 acknowledge each transaction that they were brought up to date with, also of earlier epochs,
-            // and some of it before NEWLEADER (ZOOKEEPER-4646): it is on their disks, and says nothing new of what is committed.
+            // Java followers up to 3.8.4 acknowledge every transaction received during synchronization, including those of
+            // earlier epochs, and sometimes before NEWLEADER (ZOOKEEPER-4646). These transactions are durable, but their ACKs do
+            // not affect the commit position.
             Stage::Synchronized | Stage::Acked | Stage::Serving if position.index > 0 && learner.counts && position <= last => {
                 if position.epoch == beginning.epoch && position > learner.acked {
                     learner.acked = position;
                     learner.acked_bytes = self.history.bytes_upto(position);
                 }
             }
-            _ => return self.dismiss(from, DropLearnerReason::Nonsense { what: "ACK out of turn" }),
+            _ => return self.dismiss(from, DropLearnerReason::Nonsense { what: "unexpected ACK" }),
         }
         self.advance_commit();
     }
 
-    /// Commits what a quorum has on disk, this server included once it has (Zab paper, step l.3.2). Each follower gets a COMMIT for each transaction,
-    /// in order; observers get them now.
+    /// Commits the entries that are durable on a quorum; the leader counts after its own fsync (Zab paper, step l.3.2). Sends one
+    /// COMMIT per transaction, in order, to followers, and an INFORM to observers.
     pub(crate) fn advance_commit(&mut self) {
-        // What follows a change of the servers is counted by the new list alone, and committed by the leader that it brings.
+        // Entries after a reconfig need a quorum of the new membership only, and are committed by the designated leader.
         while let Some(reached) = self.reached() {
             let change = self.memberships.as_ref().and_then(Memberships::next_change).filter(|&change| change <= reached);
             if let Some(change) = change {
@@ -101,7 +102,7 @@ impl Zab {
         }
     }
 
-    /// What a quorum has, if that is more than is committed.
+    /// The highest position that is durable on a quorum, if it exceeds the commit position.
     fn reached(&self) -> Option<Position> {
         let me = self.id();
         let RoleState::Leading(leading) = &self.is else { return None };
@@ -123,8 +124,8 @@ impl Zab {
                     true => Packet::Commit { position },
                     false => Packet::Inform { entry: entry.clone() },
                 };
-                // This commit confirms the syncs that arrived before its proposal. SYNC must precede the COMMIT (`Leader.tryToCommit`): a Java
-                // learner answers its clients in this order.
+                // This commit confirms the syncs that arrived before its proposal. SYNC must precede the COMMIT
+                // (`Leader.tryToCommit`): a Java learner replies to its clients in this order.
                 while learner.syncs.front().is_some_and(|sync| sync.last < position) {
                     learner.syncs.pop_front();
                     self.outbox.push(packet_to(to, Packet::Sync));
@@ -139,7 +140,7 @@ impl Zab {
         }
     }
 
-    /// Once this leader serves, lets every learner serve that has acknowledged NEWLEADER.
+    /// Once the leader is serving, sends UPTODATE to each learner that has acknowledged NEWLEADER.
     pub(crate) fn let_serve(&mut self) {
         if !self.is_serving() {
             return;
@@ -152,14 +153,14 @@ impl Zab {
         }
     }
 
-    /// A learner lives, and so do these sessions (`LearnerHandler.run`).
+    /// Handles a ping reply and the sessions that it touches (`LearnerHandler.run`).
     pub(crate) fn on_ping_answer(&mut self, from: NodeId, last: Position, touched: Vec<(i64, i32)>) {
         let RoleState::Leading(leading) = &mut self.is else { return };
         let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
-            return self.dismiss(from, DropLearnerReason::Nonsense { what: "PING out of turn" });
+            return self.dismiss(from, DropLearnerReason::Nonsense { what: "unexpected PING" });
         };
         learner.probe.on_ping(last);
-        // An observer acknowledges nothing; but what it answers came after all that was sent before.
+        // Observers send no ACKs, but a ping reply shows that all earlier packets arrived.
         if !learner.counts && last > learner.acked && last <= self.history.last() {
             learner.acked = last;
             learner.acked_bytes = self.history.bytes_upto(last);
@@ -169,7 +170,7 @@ impl Zab {
         }
     }
 
-    /// A learner's client wants something.
+    /// Passes a client request from a learner to the driver.
     pub(crate) fn on_learner_note(&mut self, from: NodeId, note: SideMessage) {
         if self.serves(from) {
             self.out.push(Output::Told { from, note });
@@ -180,12 +181,12 @@ impl Zab {
         let RoleState::Leading(leading) = &self.is else { return false };
         let serves = leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
         if !serves {
-            self.dismiss(learner, DropLearnerReason::Nonsense { what: "a client's request before UPTODATE" });
+            self.dismiss(learner, DropLearnerReason::Nonsense { what: "received a client request before UPTODATE" });
         }
         serves
     }
 
-    /// Drops learners with too much unacknowledged data. They reconnect and get the missing data in pieces.
+    /// Drops learners with too much unacknowledged data. They reconnect and catch up in chunks.
     pub(crate) fn dismiss_who_lags(&mut self) {
         let RoleState::Leading(leading) = &self.is else { return };
         let bytes = self.history.bytes();
@@ -203,7 +204,6 @@ impl Zab {
     }
 }
 
-/// A packet over the quorum link.
 pub(crate) fn packet_to(to: NodeId, packet: Packet) -> crate::ZabOutput {
     Output::Send { to, message: crate::Message::Packet(packet) }
 }

@@ -1,16 +1,16 @@
-//! The learner's side of synchronization and broadcast (`Learner.syncWithLeader`, `Follower.processPacket`, `Observer.processPacket`; Zab paper,
-//! steps f.2.1 to f.3.2).
+//! The learner's side of synchronization and broadcast (`Learner.syncWithLeader`, `Follower.processPacket`,
+//! `Observer.processPacket`; Zab paper, steps f.2.1 to f.3.2).
 //!
 //! ```text
-//!   DIFF   the log goes on where it ends
-//!   TRUNC  the log is cut, then goes on
-//!   SNAP   what follows is kept in memory until NEWLEADER; then the snapshot and what is committed of it come into force as one,
-//!          so that a crash never leaves less than was acknowledged before (DESIGN 13)
+//!   DIFF   append to the log
+//!   TRUNC  truncate the log, then append
+//!   SNAP   buffer entries until NEWLEADER, then install the snapshot and the committed entries atomically,
+//!          so that a crash cannot lose acknowledged data (DESIGN 13)
 //! ```
 //!
-//! The order at NEWLEADER is what ZOOKEEPER-3911, 4643, 4646 and 4785 were about: the transactions are synced, then currentEpoch is,
-//! then the acknowledgement leaves. Nothing is applied before UPTODATE says that a quorum has that history: until then it can be cut
-//! again. (A snapshot can not: see `ask_for_snapshot`.)
+//! The order at NEWLEADER matters (ZOOKEEPER-3911, 4643, 4646, 4785): sync the transactions, sync currentEpoch, then send the
+//! ACK. Entries are applied only after UPTODATE confirms that a quorum has them, because until then they may be truncated. An
+//! installed snapshot cannot be truncated; see `request_snapshot`.
 
 use crate::broadcast::packet_to;
 use crate::follow::Stage;
@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, Entry, NodeId, Output, Position, Snapshot};
 
 impl Zab {
-    /// DIFF: what follows continues the log.
+    /// Handles DIFF: the following proposals extend the log.
     pub(crate) fn on_diff(&mut self, upto: Position) {
         let last = self.history.last();
         if let Some(leader) = self.begin_catching_up(last) {
@@ -29,19 +29,20 @@ impl Zab {
         }
     }
 
-    /// TRUNC: the log holds what the leader has never seen.
+    /// Handles TRUNC: the log has entries that the leader lacks.
     pub(crate) fn on_truncate(&mut self, to: Position) {
         let last = self.history.last();
         let Some(leader) = self.begin_catching_up(to) else { return };
         if to > last {
-            return self.leave(LeaveReason::Nonsense { what: "TRUNC beyond this server's history" });
+            return self.leave(LeaveReason::Nonsense { what: "TRUNC is past the end of the local log" });
         }
-        // All of an epoch comes from one leader, so a follower that lacks some of it only lags (`LearnerHandler.syncFollower` cuts all the same).
+        // An epoch has one leader, so a master with fewer of its entries is merely lagging (`LearnerHandler.syncFollower` sends
+        // TRUNC regardless).
         if self.observer_master().is_some() && last.epoch == self.accepted && last.index > 0 && to < last {
-            return self.leave(LeaveReason::Nonsense { what: "it has less of this epoch than this server" });
+            return self.leave(LeaveReason::Nonsense { what: "observer master is behind this server in the current epoch" });
         }
-        // Only what is in memory is known to be there; and what is applied cannot be undone. It can have been applied without being
-        // committed: a snapshot from a leader that was never established, one that Java's server took, or the log in read-only mode.
+        // The truncation point can be verified only in memory, and applied entries cannot be undone. Uncommitted entries may have
+        // been applied through a snapshot from a leader that was never established, a snapshot taken by Java, or read-only mode.
         if to < self.applied_or_applying() || to < self.committed || !self.history.holds(to) {
             return self.ask_for_snapshot(to);
         }
@@ -54,7 +55,7 @@ impl Zab {
         }
     }
 
-    /// SNAP, whole: kept until NEWLEADER.
+    /// Handles a fully received SNAP. Installation is deferred until NEWLEADER.
     pub(crate) fn on_snapshot_arrived(&mut self, from: NodeId, message: Message) {
         let Message::Packet(Packet::Snapshot { position }) = message else {
             return self.refuse_snapshot();
@@ -65,7 +66,7 @@ impl Zab {
         if !expected || !sane {
             self.refuse_snapshot();
             if matches!(&self.is, RoleState::Following(following) if following.leader == from) {
-                self.leave(LeaveReason::Nonsense { what: "SNAP out of turn" });
+                self.leave(LeaveReason::Nonsense { what: "unexpected SNAP" });
             }
             return;
         }
@@ -84,7 +85,7 @@ impl Zab {
     fn begin_catching_up(&mut self, from: Position) -> Option<NodeId> {
         let RoleState::Following(following) = &mut self.is else { return None };
         if following.stage != Stage::Sync {
-            self.leave(LeaveReason::Nonsense { what: "DIFF or TRUNC out of turn" });
+            self.leave(LeaveReason::Nonsense { what: "unexpected DIFF or TRUNC" });
             return None;
         }
         following.stage = Stage::CatchingUp;
@@ -92,30 +93,29 @@ impl Zab {
         Some(following.leader)
     }
 
-    /// PROPOSAL.
     pub(crate) fn on_proposal(&mut self, entry: Entry) {
         let RoleState::Following(following) = &self.is else { return };
-        // An observer that serves is sent INFORMs only.
+        // After UPTODATE, an observer receives transactions only as INFORM.
         if !self.takes_part && following.stage == Stage::Serving {
-            return self.leave(LeaveReason::Nonsense { what: "PROPOSAL to an observer" });
+            return self.leave(LeaveReason::Nonsense { what: "observer received PROPOSAL" });
         }
         self.log(entry);
     }
 
-    /// The leader's next transaction goes to the end of the log.
+    /// Validates the leader's next transaction and appends it to the log.
     fn log(&mut self, entry: Entry) {
         let position = entry.position;
         let (observes, end) = (!self.takes_part, self.end_of_history());
         let RoleState::Following(following) = &mut self.is else { return };
         if matches!(following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Sync) {
-            return self.leave(LeaveReason::Nonsense { what: "PROPOSAL out of turn" });
+            return self.leave(LeaveReason::Nonsense { what: "unexpected PROPOSAL" });
         }
-        // Java begins to forward before it writes the snapshot: what that holds already may come once more.
+        // Java starts forwarding before it serializes the snapshot, so entries in the snapshot may arrive again.
         if position <= following.skip_upto {
             return;
         }
-        // A request that Java's leader could not read is proposed as an error, which changes nothing, under the zxid of the last
-        // transaction (`PrepRequestProcessor.pRequestHelper`). A follower logs it again and acknowledges it; no COMMIT is for it alone.
+        // A Java leader proposes an unparsable request as a no-op error transaction that reuses the last zxid
+        // (`PrepRequestProcessor.pRequestHelper`). Followers log and acknowledge it, but it gets no separate COMMIT.
         if position == end {
             if !observes {
                 following.to_ack.push_back(position);
@@ -123,12 +123,12 @@ impl Zab {
             return self.acknowledge();
         }
         if position.epoch > following.epoch || position.index > u64::from(u32::MAX) || !end.precedes_zxid(position) {
-            return self.leave(LeaveReason::Nonsense { what: "PROPOSAL with a gap before it" });
+            return self.leave(LeaveReason::Nonsense { what: "PROPOSAL leaves a gap in the log" });
         }
         self.note_change(&entry);
         let RoleState::Following(following) = &mut self.is else { return };
         following.open.push_back(position);
-        // NEWLEADER's acknowledgement speaks for what came before it and is committed.
+        // The ACK of NEWLEADER covers the committed entries that precede it.
         if !observes && following.stage != Stage::CatchingUp {
             following.to_ack.push_back(position);
         }
@@ -139,12 +139,12 @@ impl Zab {
         }
     }
 
-    /// The end of the log as it will be.
+    /// The last log position, including a pending snapshot and buffered entries.
     fn end_of_history(&self) -> Position {
         let RoleState::Following(following) = &self.is else { return self.history.last() };
         match following.snapshot {
             Some(snapshot) => {
-                // From NEWLEADER on, what was committed after the snapshot is part of it.
+                // At NEWLEADER, the buffered committed entries are merged into the snapshot.
                 let merged = self.installing.filter(|_| following.stage == Stage::Installing);
                 following.pending.back().map_or(merged.unwrap_or(snapshot), |entry| entry.position)
             }
@@ -157,18 +157,18 @@ impl Zab {
         self.history.push(entry);
     }
 
-    /// COMMIT: always of the oldest proposal that is open (Java's follower exits if it is not).
+    /// Handles COMMIT, which must match the oldest outstanding proposal (a Java follower exits otherwise).
     pub(crate) fn on_commit(&mut self, position: Position) {
         let RoleState::Following(following) = &mut self.is else { return };
         if position <= following.skip_upto {
             return;
         }
-        // An error in the place of an epoch's first request has no COMMIT of its own.
+        // An error transaction for the first request of an epoch gets no separate COMMIT.
         if following.open.front().is_some_and(|open| open.index == 0 && *open < position) {
             following.open.pop_front();
         }
         if following.open.front() != Some(&position) {
-            return self.leave(LeaveReason::Nonsense { what: "COMMIT of something else than the oldest proposal" });
+            return self.leave(LeaveReason::Nonsense { what: "COMMIT does not match the oldest outstanding proposal" });
         }
         following.open.pop_front();
         following.told_committed = position;
@@ -181,11 +181,11 @@ impl Zab {
         }
     }
 
-    /// COMMITANDACTIVATE: the COMMIT of a change of the servers. While this one is being brought up to date the change waits for UPTODATE, unless
-    /// another leader takes over, who will say it (`Learner.syncWithLeader`).
+    /// Handles COMMITANDACTIVATE, the COMMIT of a reconfig. During synchronization, activation waits for UPTODATE, unless the
+    /// reconfig designates a new leader, which will send UPTODATE instead (`Learner.syncWithLeader`).
     pub(crate) fn on_activate(&mut self, position: Position) {
         if self.memberships.is_none() {
-            return self.leave(LeaveReason::Nonsense { what: "it changes the configuration while all run" });
+            return self.leave(LeaveReason::Nonsense { what: "leader committed a reconfig, but reconfigEnabled is false on this server" });
         }
         self.on_commit(position);
         if self.is_handed_on() {
@@ -197,21 +197,21 @@ impl Zab {
     /// INFORM: proposal and commit in one, for observers.
     pub(crate) fn on_inform(&mut self, entry: Entry) {
         if self.takes_part {
-            return self.leave(LeaveReason::Nonsense { what: "INFORM to a voter" });
+            return self.leave(LeaveReason::Nonsense { what: "voter received INFORM" });
         }
         let position = entry.position;
         self.log(entry);
         self.on_commit(position);
     }
 
-    /// NEWLEADER: all of the leader's history is here.
+    /// Handles NEWLEADER: the leader has sent its entire history.
     pub(crate) fn on_new_leader(&mut self, epoch: u64) {
         self.hear_of_leaders_membership();
         let RoleState::Following(following) = &mut self.is else { return };
         if following.stage != Stage::CatchingUp || epoch != following.epoch {
-            return self.leave(LeaveReason::Nonsense { what: "NEWLEADER out of turn" });
+            return self.leave(LeaveReason::Nonsense { what: "unexpected NEWLEADER" });
         }
-        // What is not committed is acknowledged by itself.
+        // Uncommitted proposals are acknowledged individually.
         if self.takes_part {
             following.to_ack = following.open.clone();
         }
@@ -224,10 +224,9 @@ impl Zab {
         self.out.push(Output::InstallSnapshot { snapshot, entries });
     }
 
-    /// The snapshot is in force.
     pub(crate) fn on_installed(&mut self, snapshot: Snapshot) {
         let Some(position) = self.installing.take() else { return };
-        assert_eq!(snapshot.position, position, "something else was installed");
+        assert_eq!(snapshot.position, position, "installed snapshot differs from the requested one");
         self.history.reset(position);
         self.disk.on_installed(position);
         self.read_only.on_truncate(position);
@@ -238,7 +237,7 @@ impl Zab {
         if let Some(reading) = &mut self.reading {
             reading.void = true;
         }
-        // Only if it held more than this leader's: what it held beyond was never committed.
+        // Decreases only if the old snapshot was ahead of the leader's; the excess was never committed.
         self.committed = self.committed.min(position);
         self.trusted = true;
         let RoleState::Following(following) = &mut self.is else { return };
@@ -253,7 +252,7 @@ impl Zab {
         self.persist_epoch();
     }
 
-    /// The history is on its way to the disk; currentEpoch goes after it.
+    /// Persists currentEpoch, ordered after the pending log writes.
     fn persist_epoch(&mut self) {
         let RoleState::Following(following) = &mut self.is else { return };
         let (leader, epoch) = (following.leader, following.epoch);
@@ -267,7 +266,7 @@ impl Zab {
         following.stage = Stage::Persisting { until: self.disk.newest() };
     }
 
-    /// Something is on disk: what it acknowledges leaves.
+    /// Sends the ACKs for newly durable data.
     pub(crate) fn follow_on_persisted(&mut self) {
         let RoleState::Following(following) = &mut self.is else { return };
         if let Stage::Persisting { until } = following.stage
@@ -282,7 +281,7 @@ impl Zab {
         self.acknowledge();
     }
 
-    /// One ACK for each proposal, in order, as soon as its leader listens to them (`SendAckRequestProcessor`).
+    /// Sends one ACK per durable proposal, in order, once the leader expects them (`SendAckRequestProcessor`).
     fn acknowledge(&mut self) {
         let RoleState::Following(following) = &mut self.is else { return };
         if following.stage != Stage::Serving {
@@ -298,13 +297,13 @@ impl Zab {
     pub(crate) fn on_up_to_date(&mut self) {
         let RoleState::Following(following) = &mut self.is else { return };
         if following.stage != Stage::Acked {
-            return self.leave(LeaveReason::Nonsense { what: "UPTODATE out of turn" });
+            return self.leave(LeaveReason::Nonsense { what: "unexpected UPTODATE" });
         }
         let (leader, elected, epoch) = (following.leader, following.elected, following.epoch);
         following.stage = Stage::Serving;
         following.serves_from = following.told_committed;
         self.committed = self.committed.max(following.told_committed);
-        // All who are asked from now on must name the same epoch (ZOOKEEPER-1732).
+        // From now on, all servers must report the same epoch in their notifications (ZOOKEEPER-1732).
         self.vote.epoch = epoch as i64;
         self.explain(Decision::Serves { leader: elected, epoch });
         self.send(leader, Packet::Ack { position: Position::new(epoch, 0) });
@@ -314,8 +313,8 @@ impl Zab {
         self.take_new_place();
     }
 
-    /// PING: answered with the sessions that were heard from (`Learner.ping`). Before UPTODATE the leader expects an ACK and
-    /// nothing else.
+    /// Replies to a PING with the touched sessions (`Learner.ping`). Does nothing before UPTODATE, when the leader expects only
+    /// an ACK.
     pub(crate) fn on_ping(&mut self, last: Position) {
         let RoleState::Following(following) = &self.is else { return };
         if following.stage == Stage::Serving {

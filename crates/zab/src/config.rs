@@ -12,60 +12,59 @@ pub struct Config {
     pub id: NodeId,
     /// All servers: voters, observers (`learners`), groups and weights.
     pub configuration: Configuration,
-    /// Lists of servers that this server used before this start and that may still count: what
-    /// [`Zab::earlier_lists`](crate::Zab::earlier_lists) returned last, and the `configuration` of the last start if it was another one. Empty if
-    /// the list has never changed.
+    /// Previous server lists that may still apply to quorums: the last result of
+    /// [`Zab::earlier_lists`](crate::Zab::earlier_lists), plus the previous run's `configuration` if it differs. Empty if the
+    /// membership has never changed.
     pub earlier: Vec<Configuration>,
-    /// The version of the configuration; 0 if it has never changed. A learner tells it to its leader. A Java leader turns away a learner with a
-    /// later version than its own.
+    /// The configuration version, or 0 if it has never changed. Learners send it to the leader. A Java leader rejects a learner
+    /// with a newer version.
     pub configuration_version: u64,
-    /// Lets transactions change the list of servers. Then `configuration` and `configuration_version` say nothing, and `earlier` must be empty.
-    /// `None`: the list is what each server was started with. zoo.cfg: reconfigEnabled.
+    /// Enables dynamic reconfiguration. If set, `configuration` and `configuration_version` are ignored and `earlier` must be
+    /// empty. If `None`, the membership is fixed at startup. zoo.cfg: reconfigEnabled.
     pub reconfiguration: Option<ReconfigSetup>,
     /// The unit of `init_limit` and `sync_limit`. zoo.cfg: tickTime.
     pub tick: Duration,
-    /// How many ticks each step may take that brings a leader and its learners from the election to the first proposal. zoo.cfg: initLimit.
+    /// Timeout, in ticks, for each phase of discovery and synchronization. zoo.cfg: initLimit.
     pub init_limit: u32,
-    /// How many ticks a leader or a learner may be silent, or a proposal may wait for its acknowledgement, before the other side closes the
-    /// link. zoo.cfg: syncLimit.
+    /// Timeout, in ticks, after which an idle peer or an unacknowledged proposal causes a disconnect. zoo.cfg: syncLimit.
     pub sync_limit: u32,
-    /// How long a server waits for a better vote once a majority votes as it does. ZooKeeper: 200 ms.
+    /// Time to wait for a better vote after a quorum agrees. ZooKeeper: 200 ms.
     pub finalize_wait: Duration,
-    /// Whether that wait ends early when no voter is left that could have a better vote.
+    /// Whether to end `finalize_wait` early when no remaining voter could send a better vote.
     pub early_finalize: bool,
-    /// A server that looks for a leader repeats its vote after this time without news, then after twice this time, and so on.
+    /// Initial interval for resending a vote during an election. Doubles after each resend.
     /// `zookeeper.fastleader.minNotificationInterval`.
     pub notification_interval_min: Duration,
-    /// The longest time between two repetitions. `zookeeper.fastleader.maxNotificationInterval`.
+    /// Maximum interval for resending a vote. `zookeeper.fastleader.maxNotificationInterval`.
     pub notification_interval_max: Duration,
-    /// An observer that lost its leader looks for another one after a random time below this.
-    /// `zookeeper.observer.election.DelayMs`.
+    /// Maximum random delay before an observer that lost its leader starts an election. `zookeeper.observer.election.DelayMs`.
     pub observer_election_delay: Duration,
-    /// How long a learner waits between two attempts to connect to its leader. `zookeeper.leaderConnectDelayDuringRetryMs`.
+    /// Delay between a learner's attempts to connect to the leader. `zookeeper.leaderConnectDelayDuringRetryMs`.
     pub connect_retry: Duration,
-    /// How many attempts it makes. ZooKeeper: 5. All attempts together take `connect_retry` × `connect_attempts`. For as long a server that is
-    /// still in the election keeps the link of a learner that takes it for the leader, and a new leader waits for a quorum if a voter
-    /// looks elsewhere.
+    /// Maximum number of attempts to connect to the leader. ZooKeeper: 5.
+    ///
+    /// `connect_retry` × `connect_attempts` also limits how long a LOOKING server keeps an early learner connected, and how long
+    /// a new leader waits for a quorum while a voter is looking for another leader.
     pub connect_attempts: u32,
-    /// The most bytes of entries kept in memory for learners. Older entries are read from the disk with `Output::Fetch`. (Java keeps 500
+    /// Maximum size of the entries cached in memory for learners. Older entries are read with `Output::Fetch`. (Java caches 500
     /// entries.)
     pub history_bytes_max: usize,
-    /// About how many bytes of old entries one `Output::Fetch` asks for.
+    /// Approximate maximum size of one `Output::Fetch`.
     pub fetch_bytes_max: usize,
-    /// The most bytes of proposals that a learner may leave without an acknowledgement. Above this the leader closes its link. The learner
-    /// connects again and gets what it lacks in pieces. If the learner itself forwards much of the load, `next()` is `None` shortly before the limit.
+    /// Maximum size of a learner's unacknowledged proposals. Above it, the leader disconnects the learner, which reconnects and
+    /// catches up in chunks. If that learner forwards much of the write load, `next()` returns `None` shortly before the limit.
     pub inflight_bytes_max: usize,
-    /// The most bytes of proposals that are not committed yet. At this limit `next()` is `None`.
+    /// Maximum size of uncommitted proposals. At this limit `next()` returns `None`.
     pub uncommitted_bytes_max: usize,
-    /// The most bytes of entries in one `Output::Apply`; a larger entry comes alone.
+    /// Maximum size of the entries in one `Output::Apply`. A larger entry is delivered alone.
     pub apply_bytes_max: usize,
-    /// The most transactions of one epoch; then the leader steps down, and an election begins the next epoch. The counter of a zxid has 32 bits,
-    /// and the default leaves room in it for the last batch of proposals.
+    /// Maximum number of transactions per epoch. At this limit the leader steps down to force a new epoch. The default leaves
+    /// room for a final batch in the 32-bit zxid counter.
     pub epoch_entries_max: u64,
-    /// For a single server that no other ever follows: it goes on in its epoch after a restart, in place of beginning a new one, so that its
-    /// zxids count on. Java's standalone server does the same. Off by default.
+    /// Keeps the epoch across restarts so that zxids stay consecutive, as in Java's standalone mode. Only for a single server
+    /// that never has learners. Off by default.
     pub goes_on: bool,
-    /// The mistake to make, for the proof of the prover.
+    /// The bug to inject, for mutation testing.
     #[cfg(feature = "mutants")]
     pub mutant: Option<crate::Mutant>,
 }
@@ -101,17 +100,17 @@ impl Config {
         }
     }
 
-    /// How long discovery and synchronization may take.
+    /// Timeout for discovery and synchronization (initLimit).
     pub(crate) fn init_time(&self) -> Duration {
         self.tick * self.init_limit
     }
 
-    /// How long silence may last.
+    /// Timeout for an unresponsive peer (syncLimit).
     pub(crate) fn sync_time(&self) -> Duration {
         self.tick * self.sync_limit
     }
 
-    /// How long a learner that connected too early is kept waiting, and how long a new leader waits before it gives way.
+    /// Time for which an early learner stays connected, and for which a contested new leader waits for a quorum.
     pub(crate) fn patience(&self) -> Duration {
         self.connect_retry * self.connect_attempts
     }
@@ -120,24 +119,23 @@ impl Config {
 /// The state that a server recovers from its disk at startup. All of it must be synced. The default is a new server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
-    /// The promise that was persisted last: acceptedEpoch in `epoch`, currentEpoch in `current`. The other fields are not used.
+    /// The last persisted hard state: acceptedEpoch in `epoch`, currentEpoch in `current`. The other fields are unused.
     pub promise: Promise,
-    /// The last transaction that the newest snapshot covers; [`Position::ZERO`] without a snapshot. The state machine starts with that snapshot:
-    /// all later transactions are applied anew.
+    /// The last transaction in the newest snapshot, or [`Position::ZERO`] if there is none. The state machine starts from that
+    /// snapshot, and later transactions are reapplied.
     pub snapshot: Position,
     /// The last transaction in the log or in the snapshot, whichever is later.
     pub last: Position,
-    /// The newest entries of the log, without gaps, up to `last`. As many as are in memory already; it may be none.
+    /// A contiguous suffix of the log that ends at `last`. Pass the entries that are already in memory; may be empty.
     pub tail: Vec<Entry>,
-    /// The position just before `tail`: that of the entry there in the log, or else of the snapshot. `last` if `tail` is empty.
+    /// The position of the entry or snapshot that precedes `tail`. Equals `last` if `tail` is empty.
     pub before: Position,
-    /// False for an empty database that may have lost its data. Such a server neither votes nor leads until a leader has brought it up to date
-    /// (`zookeeper.db.autocreate=false`).
+    /// False for an empty database that may have lost its data. Such a server neither votes nor leads until it has synchronized
+    /// with a leader (`zookeeper.db.autocreate=false`).
     pub trusted: bool,
 }
 
 impl Default for Recovered {
-    /// A new server.
     fn default() -> Recovered {
         Recovered {
             promise: Promise::default(),

@@ -1,8 +1,8 @@
 //! Tracks pending disk writes and the messages that wait for them.
 //!
-//! LEADERINFO, ACKEPOCH and every ACK leave only after the sync that they depend on: Java's servers write and sync in place
-//! (`QuorumPeer.setAcceptedEpoch`, ZOOKEEPER-3911, ZOOKEEPER-4646). So a driver may carry out every output at once: the waiting
-//! happens here. Writes take effect in order, and of one write the log comes before the promise.
+//! LEADERINFO, ACKEPOCH and ACK are withheld until the state that they depend on is durable, so the driver may execute every
+//! output immediately. Java blocks on the fsync instead (`QuorumPeer.setAcceptedEpoch`, ZOOKEEPER-3911, ZOOKEEPER-4646). Writes
+//! complete in order; within a write, log entries precede the hard state.
 
 use crate::Packet;
 use alloc::collections::VecDeque;
@@ -14,14 +14,14 @@ use core::time::Duration;
 /// The server's view of its disk.
 #[derive(Clone, Debug)]
 pub(crate) struct PersistTracker {
-    /// The ticket that the next Persist gets.
+    /// The ticket for the next `Persist`.
     next: Ticket,
     confirmed: Ticket,
     open: VecDeque<PendingWrite>,
     withheld: Vec<MessageAwaitingSync>,
-    /// The log is synced up to here.
+    /// The last durable log position.
     synced: Position,
-    /// What this step wants persisted.
+    /// Whether the current step must persist the hard state.
     promise_changed: bool,
     append: Option<Append>,
 }
@@ -30,7 +30,7 @@ pub(crate) struct PersistTracker {
 struct PendingWrite {
     ticket: Ticket,
     since: Instant,
-    /// The log will be synced up to here, unless it was cut meanwhile.
+    /// The log position that this write makes durable. Lowered by a later truncation.
     upto: Option<Position>,
 }
 
@@ -54,22 +54,21 @@ impl PersistTracker {
         }
     }
 
-    /// The log is synced up to here.
+    /// The last durable log position.
     pub(crate) fn synced(&self) -> Position {
         self.synced
     }
 
-    /// When the oldest write that is still open began.
+    /// Start time of the oldest pending write.
     pub(crate) fn open_since(&self) -> Option<Instant> {
         self.open.front().map(|open| open.since)
     }
 
-    /// For how long the oldest write has been open.
     pub(crate) fn open_for(&self, now: Instant) -> Duration {
         self.open_since().map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    /// No write counts as open for longer than this: the server stood still, and could not hear that it ended.
+    /// Caps the age of pending writes after a process pause, during which completions could not be received.
     pub(crate) fn forgive(&mut self, most: Duration, now: Instant) {
         for open in &mut self.open {
             if now.since(open.since) > most {
@@ -78,13 +77,13 @@ impl PersistTracker {
         }
     }
 
-    /// An epoch changed: this step's Persist makes it durable, with everything before it.
+    /// Records an epoch change. Returns the ticket that makes it, and all earlier writes, durable.
     pub(crate) fn on_promise(&mut self) -> Ticket {
         self.promise_changed = true;
         self.next
     }
 
-    /// The log was continued after `after`: this step's Persist makes it durable.
+    /// Adds `entry`, which follows `after`, to this step's `Persist`.
     pub(crate) fn on_append(&mut self, after: Position, entry: Entry) {
         match &mut self.append {
             Some(append) => append.entries.push(entry),
@@ -92,9 +91,9 @@ impl PersistTracker {
         }
     }
 
-    /// The log was cut after `after`: this step's Persist makes it durable. What is being written beyond it is void.
+    /// Adds a truncation to this step's `Persist`, and invalidates pending writes past `after`.
     pub(crate) fn on_cut(&mut self, after: Position) {
-        assert!(self.append.is_none(), "a step cuts before it appends");
+        assert!(self.append.is_none(), "truncation must precede appends within a step");
         self.synced = self.synced.min(after);
         for open in &mut self.open {
             open.upto = open.upto.map(|upto| upto.min(after));
@@ -102,7 +101,7 @@ impl PersistTracker {
         self.append = Some(Append { after, entries: Vec::new() });
     }
 
-    /// A snapshot took the place of the log, durably.
+    /// Records that a durable snapshot replaced the log.
     pub(crate) fn on_installed(&mut self, position: Position) {
         self.synced = position;
         for open in &mut self.open {
@@ -110,7 +109,7 @@ impl PersistTracker {
         }
     }
 
-    /// The ticket that makes everything durable that was asked for so far.
+    /// The ticket that covers all writes requested so far.
     pub(crate) fn newest(&self) -> Ticket {
         let nothing_new = !self.promise_changed && self.append.is_none();
         if nothing_new { Ticket(self.next.0 - 1) } else { self.next }
@@ -126,12 +125,12 @@ impl PersistTracker {
         self.withheld.push(MessageAwaitingSync { until, to, packet });
     }
 
-    /// The link to `to` is gone, and with it what was to be said over it.
+    /// Discards the packets withheld for a disconnected peer.
     pub(crate) fn forget(&mut self, to: NodeId) {
         self.withheld.retain(|withheld| withheld.to != to);
     }
 
-    /// What this step wants persisted, as one.
+    /// Combines this step's changes into one `Persist`.
     pub(crate) fn flush(&mut self, now: Instant, promise: Promise) -> Option<Persist> {
         if !self.promise_changed && self.append.is_none() {
             return None;
@@ -146,9 +145,9 @@ impl PersistTracker {
         Some(Persist { ticket, promise, append })
     }
 
-    /// Everything up to `ticket` is synced: the packets that waited for it, in order.
+    /// Confirms all writes up to `ticket`. Returns the released packets, in order.
     pub(crate) fn on_persisted(&mut self, ticket: Ticket) -> Vec<(NodeId, Packet)> {
-        assert!(ticket < self.next, "{ticket:?} was never given out");
+        assert!(ticket < self.next, "{ticket:?} was never issued");
         self.confirmed = self.confirmed.max(ticket);
         while let Some(open) = self.open.front() {
             if open.ticket > ticket {
@@ -162,7 +161,7 @@ impl PersistTracker {
         free.into_iter().map(|withheld| (withheld.to, withheld.packet)).collect()
     }
 
-    /// Whether what waits waits for a write that is open.
+    /// Whether every withheld packet depends on a pending write.
     pub(crate) fn is_consistent(&self) -> bool {
         self.confirmed < self.next
             && self.withheld.iter().all(|withheld| withheld.until > self.confirmed && withheld.until < self.next)

@@ -1,9 +1,9 @@
 //! Fast Leader Election: each server announces its vote, adopts any better vote, and accepts the result once a quorum agrees
 //! (`FastLeaderElection.lookForLeader`).
 //!
-//! Nothing here is kept on disk, and safety does not rest on any of it: two servers may well both believe that they were elected.
-//! What makes an epoch's leader the only one is discovery (see `lead`): a quorum promises each epoch once, and any two quorums share
-//! a server. The election only has to find, most of the time, a server whose history nobody beats.
+//! Election state is not persisted, and safety does not depend on it: two servers may both consider themselves elected. Discovery
+//! (see `lead`) guarantees one leader per epoch, because a server accepts each epoch once and any two quorums intersect. The
+//! election only needs to find, in most cases, a server with the most recent history.
 
 use crate::mutant::Mutant;
 use crate::role::RoleState;
@@ -11,13 +11,13 @@ use crate::{Decision, FinalizeWaitEndReason, Message, Notification, State, Vote,
 use consensus::{Instant, NodeId, Output, SmallMap};
 use core::time::Duration;
 
-/// Rounds beyond this come from nobody sane.
+/// Maximum valid election round.
 const ROUND_MAX: i64 = i64::MAX - (1 << 32);
 
-/// The state of a server that looks for a leader.
+/// The state of a LOOKING server.
 #[derive(Clone, Debug)]
 pub(crate) struct Looking {
-    /// The first notification leaves then.
+    /// When to send the first notification.
     begin_at: Instant,
     begun: Option<ElectionVotes>,
 }
@@ -25,21 +25,21 @@ pub(crate) struct Looking {
 /// An election in which this server has voted.
 #[derive(Clone, Debug)]
 struct ElectionVotes {
-    /// Its vote at the beginning of each round.
+    /// This server's vote at the start of each round.
     initial: Vote,
-    /// Its vote now.
+    /// This server's current vote.
     proposal: Vote,
     /// The votes of this round (`recvset`).
     votes: SmallMap<NodeId, Notification>,
-    /// What those say who are done with their election (`outofelection`).
+    /// Notifications from peers that have finished their election (`outofelection`).
     decided: SmallMap<NodeId, Notification>,
-    /// When this server last told each peer that the peer's vote is outdated.
+    /// When this server last replied to an outdated vote from each peer.
     corrected: SmallMap<NodeId, Instant>,
     resend_at: Instant,
-    /// When a leader is asked for once more that is not to be joined before.
+    /// When the rejoin backoff ends and the vote is resent to rediscover the leader.
     ask_at: Instant,
     interval: Duration,
-    /// Since when a quorum votes as this server does, without a better vote.
+    /// When the current vote reached a quorum.
     agreed: Option<Instant>,
 }
 
@@ -50,7 +50,7 @@ impl Looking {
 }
 
 impl ElectionVotes {
-    /// Who has voted like this (`getVoteTracker`).
+    /// Returns a predicate for the servers whose vote matches `expected` (`getVoteTracker`).
     fn agree(votes: &SmallMap<NodeId, Notification>, like: &Notification) -> impl Fn(NodeId) -> bool {
         move |id| votes.get(&id).is_some_and(|vote| is_same(vote, like))
     }
@@ -60,7 +60,7 @@ impl ElectionVotes {
     }
 }
 
-/// `Vote.equals`: of those who are done, zxid and round do not matter; they name the leader of one epoch.
+/// `Vote.equals`: if both senders have finished the election, only leader and epoch are compared.
 fn is_same(one: &Notification, other: &Notification) -> bool {
     if one.state == State::Looking || other.state == State::Looking {
         one.vote == other.vote && one.round == other.round
@@ -70,7 +70,6 @@ fn is_same(one: &Notification, other: &Notification) -> bool {
 }
 
 impl Zab {
-    /// When a server that looks for a leader has something to do.
     pub(crate) fn looking_deadline(&self, looking: &Looking) -> Instant {
         match &looking.begun {
             None if self.may_begin() => looking.begin_at,
@@ -82,13 +81,13 @@ impl Zab {
         }
     }
 
-    /// What its log ends with must be certain before it says so: not while a snapshot replaces it, nor while the disk hangs (it
-    /// could lead nobody).
+    /// Voting must wait during a snapshot install, when the last zxid is uncertain, and during a disk stall, when this server
+    /// could not lead.
     fn may_begin(&self) -> bool {
         self.installing.is_none() && self.disk.open_for(self.now) < self.config.sync_time()
     }
 
-    /// Begins, repeats, believes: what is due.
+    /// Starts a round, resends the vote or finalizes the election when due.
     pub(crate) fn look_on_time(&mut self) {
         let RoleState::Looking(looking) = &self.is else { return };
         let Some(begun) = &looking.begun else {
@@ -108,7 +107,7 @@ impl Zab {
         if begun.resend_at <= self.now {
             let proposed = u64::try_from(begun.proposal.leader).map(NodeId);
             if proposed.is_ok_and(|leader| leader != self.id() && !self.may_lead(leader)) {
-                // The lists by which it could lead were let go since. Who has not voted for it yet never will.
+                // The server lists that made the candidate eligible were pruned, so it cannot gain further votes.
                 return self.begin_round();
             }
             self.repeat_vote();
@@ -116,10 +115,10 @@ impl Zab {
     }
 
     fn begin_round(&mut self) {
-        // The logical clock lives in memory only; entering an election moves it on.
+        // The logical clock is not persisted. Each election increments it.
         self.round = self.round.saturating_add(1).min(ROUND_MAX);
         let initial = self.initial_vote();
-        // Whether a voter's process runs is found out anew: every notification to it that finds nobody says so.
+        // The new notifications will show again which voters are down.
         self.refused.clear();
         let interval = self.config.notification_interval_min;
         let begun = ElectionVotes {
@@ -144,12 +143,12 @@ impl Zab {
         self.count_votes();
     }
 
-    /// Whom this server proposes on its own: itself, an observer nobody (`getInitId`, `getInitLastLoggedZxid`, `getPeerEpoch`).
+    /// A voter initially votes for itself, and an observer abstains (`getInitId`, `getInitLastLoggedZxid`, `getPeerEpoch`).
     fn initial_vote(&mut self) -> Vote {
         if !self.votes {
             return Vote::NOBODY;
         }
-        // A server that hands leadership over votes for its successor, for one election.
+        // After a leadership transfer, vote for the successor in one election.
         if let Some(vote) = self.hands_over_to.take() {
             return vote;
         }
@@ -157,7 +156,7 @@ impl Zab {
         Vote { epoch: self.current as i64, zxid, leader: self.id().0 as i64 }
     }
 
-    /// Sends this server's vote to every voter; its own is counted at once (Java loops it through its queue).
+    /// Sends the vote to all other voters and records it locally (Java loops it through its queue).
     fn say_vote(&mut self) {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
         let notification = begun.own(self.round);
@@ -169,7 +168,7 @@ impl Zab {
                 begun.votes.insert(me, notification);
             }
         }
-        // A candidate that is a voter only in another server's list must also be asked whether it leads.
+        // Also notify a candidate that is a voter only in a peer's list, to learn whether it is leading.
         let candidate = u64::try_from(begun.proposal.leader).ok().map(NodeId).filter(|&it| it != me && !self.lists.is_voter(it));
         begun.agreed = None;
         if let Some(to) = candidate.filter(|&it| self.may_lead(it)) {
@@ -177,10 +176,10 @@ impl Zab {
         }
     }
 
-    /// No news for a while: the votes may have been lost.
+    /// Resends the vote with exponential backoff, in case notifications were lost.
     fn repeat_vote(&mut self) {
         let (agree, of) = (self.agreeing(), self.voters());
-        // Servers do not announce a new leader to observers, or to servers that are not on their list. So those ask at least once per tick.
+        // Peers do not announce a new leader to observers or unlisted servers, so these poll at least once per tick.
         let observes = !self.votes || self.lists.is_stranger_to_somebody();
         let max = self.config.notification_interval_max;
         let max = if observes { max.min(self.config.tick) } else { max };
@@ -193,7 +192,7 @@ impl Zab {
         self.say_again();
     }
 
-    /// Says the same again, which changes nothing here.
+    /// Resends the vote without restarting the finalize wait.
     fn say_again(&mut self) {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
         let agreed = begun.agreed;
@@ -203,7 +202,7 @@ impl Zab {
         }
     }
 
-    /// A leader that stands is to be asked for again at that time. False if that was known.
+    /// Schedules the next query for the current leader. Returns whether the time changed.
     pub(crate) fn asks_again_at(&mut self, at: Instant) -> bool {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return false };
         core::mem::replace(&mut begun.ask_at, at) != at
@@ -216,7 +215,7 @@ impl Zab {
         self.config.configuration.voters.iter().filter(|&&id| agree(id)).count()
     }
 
-    /// `totalOrderPredicate`: the later epoch, then the fresher data, then the larger id. A candidate without weight is never better.
+    /// `totalOrderPredicate`: compares epoch, then zxid, then id. A candidate with zero weight never wins.
     pub(crate) fn is_better(&self, new: Vote, current: Vote) -> bool {
         if !u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) {
             return false;
@@ -227,11 +226,10 @@ impl Zab {
         self.is_better_by_list(new, current)
     }
 
-    /// A voter or an observer says what it thinks of the election.
     pub(crate) fn on_notification(&mut self, from: NodeId, notification: Notification) {
         self.refused.remove(&from);
         if notification.round < 0 || notification.round > ROUND_MAX {
-            return self.explain(Decision::Nonsense { from, what: "its round is beyond all counting" });
+            return self.explain(Decision::Nonsense { from, what: "election round is out of range" });
         }
         if self.learn_membership(from) {
             return;
@@ -239,10 +237,10 @@ impl Zab {
         self.consider_followers_lists(from, &notification);
         let looks = notification.state == State::Looking;
         if !self.lists.is_voter(from) && !self.may_lead(from) {
-            // The sender gets an answer, but its vote is not counted (`WorkerReceiver`: not a valid voter). If both are looking and the sender is in
-            // a later round, they would answer each other forever. Then it gets an answer only when there is news.
+            // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both servers are LOOKING and the sender
+            // is in a later round, replies would loop forever, so defer the reply until our state changes.
             let in_later_round = matches!(self.is, RoleState::Looking(_)) && notification.round > self.round;
-            // Nor do two who look and have no say.
+            // Two LOOKING non-voters would also loop.
             let has_a_say = self.votes || !matches!(self.is, RoleState::Looking(_));
             if looks && has_a_say && !in_later_round {
                 self.tell_vote(from);
@@ -257,7 +255,7 @@ impl Zab {
                 }
                 self.on_vote(from, notification);
             }
-            // It has not voted yet, and says so when it does.
+            // The vote is broadcast when the round starts.
             RoleState::Looking(_) => {}
             RoleState::Following(_) | RoleState::Leading(_) => {
                 if looks {
@@ -284,7 +282,7 @@ impl Zab {
         }
     }
 
-    /// Tells one server what this one thinks: its proposal, or the vote that stands.
+    /// Sends the current proposal, or the result of the last election, to one peer.
     pub(crate) fn tell_vote(&mut self, to: NodeId) {
         let notification = match &self.is {
             RoleState::Looking(Looking { begun: Some(begun), .. }) => begun.own(self.round),
@@ -297,8 +295,8 @@ impl Zab {
     /// Handles a peer's vote while this server is looking for a leader.
     fn on_vote(&mut self, from: NodeId, notification: Notification) {
         let Ok(leader) = u64::try_from(notification.vote.leader).map(NodeId) else {
-            // An observer that has not heard of a candidate. If its vote counts by an earlier list, it is needed, and it ignores earlier rounds
-            // than its own: so the others come to its round.
+            // The sender is an observer without a candidate. If a previous list makes it a voter, its vote is needed. It ignores
+            // lower rounds, so join its round.
             let later = notification.round > self.round && self.lists.is_voter(from);
             if notification.state == State::Looking && notification.vote == Vote::NOBODY && later {
                 self.join_round(from, notification.round, Vote::NOBODY);
@@ -318,11 +316,11 @@ impl Zab {
     fn on_looking_vote(&mut self, from: NodeId, notification: Notification) {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
         let (initial, proposal) = (begun.initial, begun.proposal);
-        // Who cannot trust his database has no say in an election, nor is he told.
+        // A server with an untrusted database neither casts nor receives votes.
         if initial.zxid == -1 || notification.vote.zxid == -1 {
             return;
         }
-        // An observer votes for nobody who has less than itself: by an earlier list its vote may count.
+        // An observer must not vote for a candidate with older data, because its vote may count under a previous list.
         let own = (self.current as i64, self.history.last().zxid() as i64);
         if !self.votes && (notification.vote.epoch, notification.vote.zxid) < own {
             return;
@@ -342,8 +340,8 @@ impl Zab {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
         let earlier = begun.votes.insert(from, notification);
         let proposal = begun.proposal;
-        // A peer that repeats an outdated vote, or starts again with one, has missed our vote: a link or its process was lost. Without a reply it
-        // would wait for our next repetition, up to a minute. (Java begins each connection with the last message of the previous one.)
+        // A peer that repeats or reverts to an outdated vote missed ours because of a disconnect or restart. Without a reply it
+        // would wait up to a minute for the next resend. (Java resends the last message on each new connection.)
         let repeats = earlier.is_some_and(|earlier| earlier.vote >= notification.vote);
         // A peer that was still following a leader when our vote arrived has discarded it: servers notice the leader's death at different times.
         let was_asked_too_early = earlier.is_none() && begun.decided.contains_key(&from);
@@ -353,7 +351,7 @@ impl Zab {
         self.count_votes();
     }
 
-    /// Leaves this server's round for the later one of `from`, who has this vote there.
+    /// Advances to the later `round`, in which `from` cast `vote`.
     fn join_round(&mut self, from: NodeId, round: i64, vote: Vote) {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
         let initial = begun.initial;
@@ -373,8 +371,8 @@ impl Zab {
         self.say_vote();
     }
 
-    /// Tells a peer that its vote or its round is outdated. This is rate-limited: a peer whose list lacks this server answers with the same vote
-    /// again.
+    /// Replies to an outdated vote or round. Rate-limited, because a peer that does not list this server responds with the same
+    /// vote again.
     fn correct(&mut self, whom: NodeId) {
         let (now, pause) = (self.now, self.config.notification_interval_min);
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
@@ -384,7 +382,7 @@ impl Zab {
         }
     }
 
-    /// Whether a quorum votes as this server does, and what follows.
+    /// Starts the finalize wait if the current vote has a quorum, and ends it early if possible.
     pub(crate) fn count_votes(&mut self) {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
         let like = begun.own(self.round);
@@ -392,14 +390,13 @@ impl Zab {
             begun.agreed = None;
             return;
         }
-        // ZooKeeper waits before it believes a winner: a better vote may be on its way (`finalizeWait`).
+        // A better vote may still be in flight (`finalizeWait`).
         begun.agreed.get_or_insert(self.now);
-        // The wait is for voters whose better vote has not arrived. It can end once every voter has either voted in this round or has no process at
-        // its election port. If that is a mistake (the port was refused while its server was starting), another server may have a newer history than
-        // the leader; discovery then finds out, as it does when the 200 ms were too short. Safety rests on quorums there, never on this wait (DESIGN
-        // 14).
+        // The wait can end once every voter has either voted in this round or refused the connection. A server that refused may
+        // just be starting, with a newer history than the winner. Discovery detects that, as it does when the 200 ms are too
+        // short. Safety depends on the discovery quorum, never on this wait (DESIGN 14).
         //
-        // A winner that is not on this server's list shows that others go by a newer one. Then there may be voters that it does not know.
+        // A winner missing from the local list implies that peers use a newer list, which may contain unknown voters.
         let knows_all = u64::try_from(begun.proposal.leader).is_ok_and(|leader| self.lists.is_voter(NodeId(leader)));
         if self.config.early_finalize && knows_all {
             let voted = self.lists.voters().filter(|id| begun.votes.contains_key(id)).count();
@@ -424,8 +421,8 @@ impl Zab {
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
         let (me, round, may_lead) = (self.id(), self.round, self.trusted && self.votes);
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
-        // A leader is believed only if it says so itself: one that has died leaves followers who do not know yet. And this
-        // server believes in itself only in the very round in which the others elected it (`checkLeader`).
+        // The leader itself must report LEADING, because its followers may not have noticed a crash yet. This server accepts
+        // itself as leader only in the round in which it was elected (`checkLeader`).
         let leads = |votes: &SmallMap<NodeId, Notification>| {
             if leader == me {
                 notification.round == round && may_lead

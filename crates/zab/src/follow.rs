@@ -10,34 +10,33 @@ use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, Re
 /// The state of a server that follows an elected leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Following {
-    /// Whom its link goes to: the leader, or the follower that this observer has in the leader's place.
+    /// The connected peer: the leader, or this observer's master.
     pub(crate) leader: NodeId,
-    /// The leader, as the election said.
+    /// The elected leader.
     pub(crate) elected: NodeId,
     pub(crate) since: Instant,
-    /// When the leader was last heard.
     pub(crate) heard: Instant,
     pub(crate) stage: Stage,
-    /// Attempts to connect that failed.
+    /// Number of failed connection attempts.
     attempts: u32,
-    /// It cannot cut its history where the leader wants, and asks for a snapshot.
+    /// Set if the log cannot be truncated as the leader requested.
     pub(crate) wants_snapshot: bool,
     /// The leader's epoch.
     pub(crate) epoch: u64,
-    /// The snapshot that arrived and is not in force yet, and the entries that came after it.
+    /// A received snapshot that awaits installation, and the entries buffered after it.
     pub(crate) snapshot: Option<Position>,
     pub(crate) pending: VecDeque<Entry>,
-    /// Proposals that came over this link and are not committed.
+    /// Uncommitted proposals received on this connection.
     pub(crate) open: VecDeque<Position>,
-    /// What the snapshot held; its COMMITs may still come.
+    /// The snapshot position. COMMITs up to it may still arrive and are ignored.
     pub(crate) skip_upto: Position,
     /// The last COMMIT.
     pub(crate) told_committed: Position,
     /// Proposals to acknowledge once they are on disk.
     pub(crate) to_ack: VecDeque<Position>,
-    /// What must be applied before clients are served.
+    /// The position that must be applied before serving clients.
     pub(crate) serves_from: Position,
-    /// Reads that wait for their SYNC; then, what must be applied before they are answered.
+    /// Reads that await SYNC. They then move to `ready` until the given position is applied.
     pub(crate) reads: VecDeque<SyncRequester>,
     pub(crate) ready: VecDeque<(ReadId, Position)>,
     /// The observers that this follower serves.
@@ -47,27 +46,26 @@ pub(crate) struct Following {
 /// The stage of this server as a learner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Stage {
-    /// It connects, or waits until it tries again.
+    /// Connecting, or waiting to retry.
     Connecting {
-        /// Then.
         retry_at: Option<Instant>,
     },
-    /// It has introduced itself and waits for LEADERINFO.
+    /// Sent FOLLOWERINFO or OBSERVERINFO; waiting for LEADERINFO.
     Discovery,
-    /// It has accepted the epoch and waits for DIFF, TRUNC or SNAP.
+    /// Accepted the epoch; waiting for DIFF, TRUNC or SNAP.
     Sync,
-    /// It is sent the history that it lacks.
+    /// Receiving missing transactions.
     CatchingUp,
-    /// A snapshot is being put into force.
+    /// Installing a snapshot.
     Installing,
-    /// The leader's history is being made durable.
+    /// Persisting the leader's history.
     Persisting {
-        /// By this write.
+        /// The write to wait for.
         until: Ticket,
     },
-    /// It has acknowledged NEWLEADER.
+    /// Acknowledged NEWLEADER.
     Acked,
-    /// It was told to serve.
+    /// Received UPTODATE.
     Serving,
 }
 
@@ -78,7 +76,7 @@ impl Following {
         core::mem::take(&mut self.reads).into_iter().filter_map(own).chain(ready)
     }
 
-    /// A new link knows nothing of what came over the old one.
+    /// Clears the per-connection state.
     fn start_over(&mut self, stage: Stage) {
         self.stage = stage;
         self.snapshot = None;
@@ -123,7 +121,6 @@ impl Zab {
         self.outbox.push(Output::Connect { peer: leader, link: LinkKind::Quorum });
     }
 
-    /// When a learner has something to do.
     pub(crate) fn following_deadline(&self, following: &Following) -> Instant {
         match following.stage {
             Stage::Connecting { retry_at } => retry_at.unwrap_or(Instant::NEVER).min(following.since + self.config.init_time()),
@@ -137,7 +134,7 @@ impl Zab {
         }
     }
 
-    /// initLimit until the leader says UPTODATE, then syncLimit.
+    /// initLimit before UPTODATE, syncLimit afterwards.
     fn silence_limit(&self, stage: Stage) -> core::time::Duration {
         if stage == Stage::Serving { self.config.sync_time() } else { self.config.init_time() }
     }
@@ -163,14 +160,14 @@ impl Zab {
                 if lasted >= self.silence_limit(stage) {
                     self.leave(LeaveReason::Silence { lasted });
                 } else if stage == Stage::Serving && stuck >= self.config.sync_time() {
-                    // Its clients see stale data, and the leader's packets pile up. For an observer, no other server would notice this.
+                    // During a disk stall, clients see stale data and the leader's packets accumulate. On an observer, no peer
+                    // would detect the stall.
                     self.leave(LeaveReason::DiskStuck { lasted: stuck });
                 }
             }
         }
     }
 
-    /// The link to the leader stands.
     pub(crate) fn on_leader_link(&mut self) {
         let info = Packet::LearnerInfo {
             accepted: self.accepted,
@@ -187,14 +184,13 @@ impl Zab {
         self.send(leader, info);
     }
 
-    /// The link to the leader is gone, or could not be made.
+    /// Handles a lost connection or a failed connection attempt.
     pub(crate) fn on_leader_link_lost(&mut self, how: LinkLoss) {
         let RoleState::Following(following) = &mut self.is else { return };
         match following.stage {
-            // One that was closed on purpose.
+            // This server closed the connection deliberately.
             Stage::Connecting { retry_at: Some(_) } => {}
-            // The leader may not listen yet: its election may end a moment later (`Learner.connectToLeader`). Unless its process is
-            // not there at all.
+            // The leader may still be finishing its election (`Learner.connectToLeader`). Retry unless its process is down.
             Stage::Connecting { retry_at: None } => {
                 following.attempts += 1;
                 let attempts = following.attempts;
@@ -207,14 +203,14 @@ impl Zab {
         }
     }
 
-    /// Closes the link and opens it anew, to ask for a snapshot.
+    /// Reconnects in order to request a snapshot.
     pub(crate) fn ask_for_snapshot(&mut self, cut: Position) {
         self.doubt_unlogged();
         let applied = self.applied_or_applying();
         let RoleState::Following(following) = &mut self.is else { return };
         let leader = following.leader;
         if following.wants_snapshot {
-            return self.leave(LeaveReason::Nonsense { what: "it wants to cut an empty history" });
+            return self.leave(LeaveReason::Nonsense { what: "received TRUNC after reporting an empty log" });
         }
         following.wants_snapshot = true;
         following.since = self.now;
@@ -224,16 +220,16 @@ impl Zab {
         self.disconnect(leader);
     }
 
-    /// The leader's epoch: promised, on disk, and then acknowledged (Zab paper, step f.1.1).
+    /// Accepts and persists the leader's epoch, then acknowledges it (Zab paper, step f.1.1).
     pub(crate) fn on_leader_info(&mut self, epoch: u64) {
         let (accepted, current) = (self.accepted, self.current);
         let last = (self.trusted).then_some(self.history.last());
         let RoleState::Following(following) = &mut self.is else { return };
         if following.stage != Stage::Discovery {
-            return self.leave(LeaveReason::Nonsense { what: "LEADERINFO out of turn" });
+            return self.leave(LeaveReason::Nonsense { what: "unexpected LEADERINFO" });
         }
         if epoch > EPOCH_MAX.min(accepted + EPOCH_LEAP_MAX) {
-            return self.leave(LeaveReason::Nonsense { what: "its epoch is beyond all counting" });
+            return self.leave(LeaveReason::Nonsense { what: "leader's epoch is out of range" });
         }
         if epoch < accepted {
             return self.leave(LeaveReason::OldEpoch { theirs: epoch, accepted });
@@ -243,10 +239,10 @@ impl Zab {
         // Do not report a history that cannot be truncated: the leader sends a snapshot to a learner without history.
         let last = last.filter(|_| !following.wants_snapshot);
         let leader = following.leader;
-        // The leader may know this server by an earlier list: notifications come late, and copies send them, too, also later. Only whom the
-        // leader has accepted gets here.
+        // Refresh the leader's view of our server lists, which may stem from a delayed notification or from a clone of this
+        // server. Only the process that the leader accepted reaches this point.
         self.tell_vote(leader);
-        // An epoch is promised only once. If this server promised it before, that may have been to another leader.
+        // Accepting an epoch counts only once: an earlier acceptance may have gone to another leader.
         let current = (epoch > accepted).then_some(current);
         if epoch > accepted {
             self.accepted = epoch;

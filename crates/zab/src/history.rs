@@ -1,4 +1,4 @@
-//! The newest part of the log, in memory.
+//! The in-memory tail of the log.
 //!
 //! ```text
 //!   on disk ...  (4,7) (4,8) (4,9) │ (4,10) (5,1) (5,2)
@@ -6,29 +6,29 @@
 //!                          before    window         last
 //! ```
 //!
-//! Zxids have gaps: each epoch counts from 1, and an epoch without a transaction leaves no trace. So whether two entries follow each
-//! other is a question of its own ([`follows`]).
+//! Zxids are not contiguous: each epoch counts from 1, and an empty epoch has no entries. Use [`Position::precedes_zxid`] to test
+//! adjacency.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
 
-/// What an entry takes in memory beside its data, about: its place in the window, and its share of what an allocator needs.
+/// Approximate memory overhead per entry, in bytes: the window slot plus allocator overhead.
 const OVERHEAD: usize = 128;
 
 /// The newest entries of the log.
 #[derive(Clone, Debug)]
 pub(crate) struct LogTail {
     before: Position,
-    /// Each with the bytes of all entries up to and including it, counted from the process's start.
+    /// Entries, each with the cumulative byte count since process start, including that entry.
     window: VecDeque<(u64, Entry)>,
-    /// The same for `before`.
+    /// Cumulative byte count at `before`.
     bytes_before: u64,
 }
 
 impl LogTail {
-    /// The window with which a server starts. Where the log begins in the middle of an epoch, or has a gap that only a snapshot
-    /// covers, the window begins after it.
+    /// Builds the initial window. If the log starts mid-epoch, or has a gap that only a snapshot covers, the window starts after
+    /// the gap.
     pub(crate) fn new(before: Position, tail: Vec<Entry>) -> LogTail {
         let mut history = LogTail { before, window: VecDeque::new(), bytes_before: 0 };
         for entry in tail {
@@ -40,7 +40,7 @@ impl LogTail {
         history
     }
 
-    /// What the window begins after.
+    /// The position that precedes the window.
     pub(crate) fn before(&self) -> Position {
         self.before
     }
@@ -50,12 +50,12 @@ impl LogTail {
         self.window.back().map_or(self.before, |(_, entry)| entry.position)
     }
 
-    /// The bytes of all entries, counted from the process's start.
+    /// Cumulative size of all entries since process start.
     pub(crate) fn bytes(&self) -> u64 {
         self.window.back().map_or(self.bytes_before, |&(bytes, _)| bytes)
     }
 
-    /// The bytes up to and including `position`, as far as it is known.
+    /// Cumulative size up to and including `position`, clamped to the window.
     pub(crate) fn bytes_upto(&self, position: Position) -> u64 {
         self.index_after(position).checked_sub(1).map_or(self.bytes_before, |index| self.window[index].0)
     }
@@ -66,7 +66,7 @@ impl LogTail {
         self.window.push_back((bytes, entry));
     }
 
-    /// Whether `position` is in the window, or is what it begins after.
+    /// Whether `position` is in the window or equals `before`.
     pub(crate) fn holds(&self, position: Position) -> bool {
         self.floor(position) == Some(position)
     }
@@ -85,20 +85,20 @@ impl LogTail {
         self.window.range(first..end.max(first)).map(|(_, entry)| entry)
     }
 
-    /// Cuts what is after `position`, which the window must hold.
+    /// Removes the entries after `position`, which must be in the window.
     pub(crate) fn truncate(&mut self, position: Position) {
-        assert!(self.holds(position), "cannot cut after {position}");
+        assert!(self.holds(position), "cannot truncate to {position}: not in the window");
         self.window.truncate(self.index_after(position));
     }
 
-    /// Something else took the log's place.
+    /// Empties the window and restarts it after `position`.
     pub(crate) fn reset(&mut self, position: Position) {
         self.bytes_before = self.bytes();
         self.before = position;
         self.window.clear();
     }
 
-    /// Lets go of old entries up to `upto`, as far as they all take more than `bytes` of memory.
+    /// Evicts the oldest entries, no further than `upto`, until memory use is at most `bytes`.
     pub(crate) fn shrink(&mut self, bytes: usize, upto: Position) {
         while let Some((bytes_upto, first)) = self.window.front() {
             let taken = self.bytes() - self.bytes_before + (self.window.len() * OVERHEAD) as u64;
@@ -111,7 +111,8 @@ impl LogTail {
     }
 
     fn index_after(&self, position: Position) -> usize {
-        // Most often it is an entry of the newest epoch, whose entries are numbered without gaps. The window is too large for a cache.
+        // Fast path: most lookups are in the newest epoch, whose indexes are contiguous. The window is too large for the CPU
+        // cache.
         let behind = self.window.back().and_then(|(_, last)| last.position.index.checked_sub(position.index));
         let guess = behind.and_then(|behind| (self.window.len() - 1).checked_sub(usize::try_from(behind).ok()?));
         match guess.filter(|&at| self.window[at].1.position == position) {

@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!   learner                                leader
-//!      │ ── FOLLOWERINFO(acceptedEpoch) ─────▶ │  of a quorum: epoch := the highest + 1, on disk first
+//!      │ ── FOLLOWERINFO(acceptedEpoch) ─────▶ │  on quorum: persist epoch := highest + 1
 //!      │ ◀───────────────── LEADERINFO(epoch) ─│
-//!      │ ── ACKEPOCH(currentEpoch, last) ────▶ │  of a quorum, and nobody has fresher data: currentEpoch := epoch
+//!      │ ── ACKEPOCH(currentEpoch, last) ────▶ │  on quorum, if no learner is ahead: currentEpoch := epoch
 //!      │ ◀── DIFF, TRUNC or SNAP, and history ─│
 //!      │ ◀───────────────────────── NEWLEADER ─│
-//!      │ ── ACK(epoch, 0) ───────────────────▶ │  of a quorum: established
+//!      │ ── ACK(epoch, 0) ───────────────────▶ │  on quorum: established
 //!      │ ◀────────────────────────── UPTODATE ─│
 //! ```
 
@@ -23,42 +23,42 @@ use consensus::{Instant, NodeId, Position, ReadId, SmallMap, SmallSet, Ticket};
 /// The state of a server that was elected leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Leading {
-    /// When it was elected.
+    /// Time of the election.
     pub(crate) since: Instant,
-    /// `None`: it has its epoch established, and leads.
+    /// `None` once the epoch is established.
     pub(crate) step: Option<EpochPhase>,
-    /// When the step began.
     pub(crate) step_since: Instant,
-    /// The new epoch, once a quorum has come.
+    /// The new epoch, chosen once a quorum has connected.
     pub(crate) epoch: Option<u64>,
-    /// The highest epoch that any learner that connected has accepted.
+    /// The highest acceptedEpoch among the learners that connected.
     highest: u64,
-    /// Voters who came.
+    /// Voters that have connected.
     connecting: SmallSet<NodeId>,
-    /// Voters who accept the epoch.
+    /// Voters that have accepted the epoch.
     electing: SmallSet<NodeId>,
-    /// Makes this server's own acceptedEpoch durable, then its currentEpoch.
+    /// The writes that persist the leader's acceptedEpoch and currentEpoch.
     own_accepted: Option<Ticket>,
     own_current: Option<Ticket>,
-    /// currentEpoch and last transaction at the election: what no follower may exceed.
+    /// currentEpoch and last transaction at election time. No follower may be ahead of them.
     pub(crate) summary: (u64, Position),
-    /// The end of the history that the epoch begins with.
+    /// The last position of the epoch's initial history.
     pub(crate) initial: Position,
     pub(crate) learners: SmallMap<NodeId, Learner>,
-    /// Voters who look for another leader.
+    /// Voters that are looking for another leader.
     pub(crate) looking: SmallSet<NodeId>,
     /// When a quorum was last in contact.
     pub(crate) quorum_at: Instant,
-    /// Pings leave at each half tick; at each full one the quorum is checked.
+    /// Time of the next half tick. Pings are sent every half tick, and the quorum is checked every full tick.
     pub(crate) half_tick_at: Instant,
     pub(crate) full_tick: bool,
-    /// When which proposals left, for those who do not acknowledge them.
+    /// Send times of proposals, for detecting ACK timeouts.
     pub(crate) proposed: VecDeque<(Position, Instant)>,
-    /// Who leads next, once a change of the servers is committed by which this one is no voter. From then on it proposes and commits nothing.
+    /// The designated leader, after a committed reconfig removed this server from the voters. Once set, proposals and commits
+    /// stop.
     pub(crate) successor: Option<NodeId>,
-    /// Then it does not wait any longer for its followers to leave.
+    /// Deadline for followers to move to the successor.
     pub(crate) retires_at: Instant,
-    /// Syncs of this server's own clients.
+    /// Syncs from local clients.
     pub(crate) reads: VecDeque<(ReadId, PendingSync)>,
     /// The sequence number of the latest sync.
     pub(crate) sync_sequence: u64,
@@ -79,7 +79,7 @@ impl Leading {
         core::mem::take(&mut self.reads).into_iter().map(|(id, _)| id)
     }
 
-    /// The position that stands for NEWLEADER.
+    /// The position (epoch, 0), which identifies NEWLEADER.
     pub(crate) fn beginning(&self) -> Position {
         Position::new(self.epoch.unwrap_or(0), 0)
     }
@@ -93,7 +93,7 @@ impl Zab {
             step: Some(EpochPhase::Epoch),
             step_since: self.now,
             epoch: None,
-            // Its own word, and what it was told in vain when it led before.
+            // Include epochs that peers reported too late during a previous leadership.
             highest: self.accepted.max(self.epoch_floor),
             connecting: SmallSet::from([self.id()]),
             electing: SmallSet::new(),
@@ -121,26 +121,27 @@ impl Zab {
         }
     }
 
-    /// A learner's first word (`LearnerHandler.run`, `Leader.getEpochToPropose`).
+    /// Handles a learner's first packet (`LearnerHandler.run`, `Leader.getEpochToPropose`).
     pub(crate) fn on_learner_info(&mut self, from: NodeId, info: Packet) {
         // Java rejects a learner with a later configuration. Here the lists ensure that a leader with an old one cannot overrule other servers.
         let Packet::LearnerInfo { accepted, observer, config_version } = info else { return };
         self.early.remove(&from);
-        // A single lie must not use up the epochs.
+        // A single bogus value must not exhaust the epoch range.
         if accepted >= EPOCH_MAX || accepted > self.accepted + EPOCH_LEAP_MAX {
-            return self.dismiss(from, DropLearnerReason::Nonsense { what: "its epoch is beyond all counting" });
+            return self.dismiss(from, DropLearnerReason::Nonsense { what: "learner's epoch is out of range" });
         }
-        // This includes a peer that is not on this server's list: it may have been started with the next one (`LearnerHandler.run`: "not in the
-        // current config"). The lists decide which quorums it counts for.
+        // Unlisted peers can be participants too: they may have started with a newer list (`LearnerHandler.run`: "not in the
+        // current config"). The server lists determine which quorums they count toward.
         let counts = !observer;
         let RoleState::Leading(leading) = &mut self.is else { return };
-        // A learner that has accepted a later epoch refuses this one every time it connects. In Java it stays out until the next election. Here the
-        // leader begins a higher epoch.
+        // A learner that has accepted a later epoch would reject ours on every connection. In Java it stays disconnected until
+        // the next election; we step down to start a higher epoch.
         if leading.epoch.is_some_and(|epoch| accepted > epoch) {
             self.epoch_floor = self.epoch_floor.max(accepted);
             return self.stop_leading(StepDownReason::PromisedElsewhere { peer: from, accepted });
         }
-        // `LearnerHandler.run`: "Follower is ahead of the leader". Looking for a leader again, this server hears of that list.
+        // `LearnerHandler.run`: "Follower is ahead of the leader". This server learns the newer configuration in the next
+        // election.
         if self.memberships.is_some() && config_version > self.config.configuration_version {
             let version = Position::from_zxid(config_version);
             if leading.is_established() || self.lists.weight(from) == 0 {
@@ -154,7 +155,7 @@ impl Zab {
         match leading.epoch {
             None => {
                 leading.highest = leading.highest.max(accepted);
-                // Observers, too: their promise is as good as any, and by an earlier list they may have voted.
+                // Include observers: they accept epochs too, and may be voters under a previous list.
                 leading.connecting.insert(from);
                 self.choose_epoch();
             }
@@ -162,8 +163,8 @@ impl Zab {
         }
     }
 
-    /// Once a quorum has come: an epoch that none of them has accepted (`getEpochToPropose`; Zab paper, step l.1.1). Any later
-    /// leader's quorum shares a server with this one.
+    /// Once a quorum has connected, picks an epoch that none of its members has accepted (`getEpochToPropose`; Zab paper, step
+    /// l.1.1). Any later leader's quorum intersects this quorum.
     fn choose_epoch(&mut self) {
         let RoleState::Leading(leading) = &mut self.is else { return };
         if leading.epoch.is_some() || !self.lists.is_quorum(|id| leading.connecting.contains(&id)) {
@@ -171,7 +172,7 @@ impl Zab {
         }
         let has_room = self.history.last().index < self.config.epoch_entries_max;
         let epoch = if self.config.goes_on && has_room { leading.highest } else { leading.highest + 1 };
-        // No zxid can hold it. Nothing is left to try but another leader.
+        // The epoch does not fit in a zxid, so this server cannot lead.
         if epoch > EPOCH_MAX {
             return;
         }
@@ -196,35 +197,35 @@ impl Zab {
         self.send_after(until, to, Packet::LeaderInfo { epoch });
     }
 
-    /// A learner has accepted the epoch, and says what it has (`Leader.waitForEpochAck`).
+    /// Handles ACKEPOCH, which reports the learner's currentEpoch and last transaction (`Leader.waitForEpochAck`).
     pub(crate) fn on_ack_epoch(&mut self, from: NodeId, current: Option<u64>, last: Option<Position>) {
         let voter = self.lists.weight(from) > 0;
         let RoleState::Leading(leading) = &mut self.is else { return };
         let mine = leading.summary;
         let Some(epoch) = leading.epoch else { return };
         let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
-            return self.dismiss(from, DropLearnerReason::Nonsense { what: "ACKEPOCH out of turn" });
+            return self.dismiss(from, DropLearnerReason::Nonsense { what: "unexpected ACKEPOCH" });
         };
         if current.is_some_and(|current| current > epoch) || last.is_some_and(|last| last.epoch > epoch) {
             return self
-                .dismiss(from, DropLearnerReason::Nonsense { what: "its data come from a later epoch than it has accepted" });
+                .dismiss(from, DropLearnerReason::Nonsense { what: "learner has data from an epoch after its acceptedEpoch" });
         }
         learner.stage = Stage::Elected { last };
         if leading.step != Some(EpochPhase::AckEpoch) {
             return self.begin_sync(from);
         }
-        // -1 says that the epoch was accepted before, which does not count as accepting it.
+        // `None` (-1 on the wire) means that the epoch was already accepted, which does not count toward the quorum.
         if let Some(current) = current {
             let theirs = (current, last.unwrap_or(Position::ZERO));
             if is_ahead(theirs, mine) && !self.config.is_bent(Mutant::VoteComparesIdBeforeZxid) {
-                // A follower with newer data should lead. Java only closes that follower's link and waits for others. If the quorum needs that
-                // follower, it waits in vain.
+                // A follower with newer data should lead. Java only disconnects it and waits for others, which times out if the
+                // quorum needs that follower.
                 if voter {
                     return self.stop_leading(StepDownReason::FollowerAhead { follower: from, theirs, mine });
                 }
                 return self.dismiss(from, DropLearnerReason::Ahead { theirs });
             }
-            // An empty database that is not trusted may have held what was committed.
+            // An untrusted empty database may have lost committed data, so it does not count.
             if last.is_some() {
                 leading.electing.insert(from);
             }
@@ -232,7 +233,7 @@ impl Zab {
         self.count_epoch_acks();
     }
 
-    /// Once a quorum has accepted the epoch, this server's history is the epoch's (Zab paper, step l.1.2).
+    /// Once a quorum has accepted the epoch, makes the leader's history the epoch's initial history (Zab paper, step l.1.2).
     fn count_epoch_acks(&mut self) {
         let me = self.id();
         let RoleState::Leading(leading) = &mut self.is else { return };
@@ -246,7 +247,7 @@ impl Zab {
         }
         leading.step = Some(EpochPhase::NewLeader);
         leading.step_since = self.now;
-        // What this server still writes of its history is written before (ZOOKEEPER-4643).
+        // Pending log writes are ordered before currentEpoch (ZOOKEEPER-4643).
         self.current = epoch;
         leading.own_current = Some(self.disk.on_promise());
         for peer in leading.peers() {
@@ -254,14 +255,13 @@ impl Zab {
         }
     }
 
-    /// Something of this server's own is durable.
     pub(crate) fn lead_on_persisted(&mut self) {
         self.count_epoch_acks();
         self.establish();
         self.advance_commit();
     }
 
-    /// What this server has acknowledged to itself: nothing before NEWLEADER's part is durable, then its log.
+    /// The leader's implicit ACK: zero until currentEpoch is durable, then the durable log position.
     pub(crate) fn own_ack(&self, leading: &Leading) -> Position {
         if leading.own_current.is_some_and(|ticket| self.disk.is_synced(ticket)) {
             leading.beginning().max(self.disk.synced())
@@ -270,8 +270,8 @@ impl Zab {
         }
     }
 
-    /// Once a quorum has acknowledged NEWLEADER, its history is committed and the epoch is this server's for good
-    /// (`waitForNewLeaderAck`; Zab paper, step l.2.2).
+    /// Establishes the epoch and commits its initial history once a quorum has acknowledged NEWLEADER (`waitForNewLeaderAck`; Zab
+    /// paper, step l.2.2).
     pub(crate) fn establish(&mut self) {
         let (me, of) = (self.id(), self.voters());
         let RoleState::Leading(leading) = &self.is else { return };
@@ -288,20 +288,20 @@ impl Zab {
         self.explain(Decision::Leads { epoch, last, have, of });
         let RoleState::Leading(leading) = &mut self.is else { return };
         leading.step = None;
-        // A quorum follows now, so those who looked elsewhere can join.
+        // LOOKING voters can join now that this leader has a quorum.
         leading.looking.clear();
         leading.quorum_at = self.now;
         leading.half_tick_at = self.now + self.config.tick / 2;
         self.committed = self.committed.max(last);
         self.lead_by_latest();
         self.trusted = true;
-        // All who are asked from now on must name the same epoch (ZOOKEEPER-1732).
+        // From now on, all servers must report the same epoch in their notifications (ZOOKEEPER-1732).
         self.vote.epoch = epoch as i64;
     }
 }
 
-/// Whether a follower's data are fresher than the leader's (`StateSummary.isMoreRecentThan`): by currentEpoch, then by zxid. Java's
-/// servers call themselves (epoch, 0) when they have led or joined an epoch in which nothing was written; that is no data.
+/// Whether a follower is ahead of the leader, by currentEpoch and then by zxid (`StateSummary.isMoreRecentThan`). Java reports
+/// (epoch, 0) after leading or joining an empty epoch, which does not count as newer data.
 fn is_ahead(theirs: (u64, Position), mine: (u64, Position)) -> bool {
     let no_data = theirs.1.index == 0 && theirs.1.epoch == mine.0;
     theirs.0 > mine.0 || theirs.0 == mine.0 && theirs.1 > mine.1 && !no_data

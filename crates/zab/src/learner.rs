@@ -7,26 +7,27 @@ use crate::{DropLearnerReason, Notification, State, Zab};
 use alloc::collections::VecDeque;
 use consensus::{Instant, NodeId, Position, SmallMap};
 
-/// A learner that is connected on the quorum link and has introduced itself.
+/// A connected learner that has sent FOLLOWERINFO or OBSERVERINFO.
 #[derive(Clone, Debug)]
 pub(crate) struct Learner {
-    /// It follows and does not only observe, as it says itself: it is sent proposals, and its word counts wherever a list has it.
+    /// Whether the learner registered as a follower. If so, it receives proposals, and its ACKs count in every server list that
+    /// includes it.
     pub(crate) counts: bool,
-    /// Which connection this is.
+    /// The connection id.
     pub(crate) connection: u64,
     pub(crate) stage: Stage,
-    /// When it was last heard, or when it was its turn to speak.
+    /// Time of the last packet, or when the wait for a reply began.
     pub(crate) heard: Instant,
-    /// The last position that it has acknowledged over this connection, and so will keep; an observer: that it is known to have
-    /// received. What it acknowledged over an earlier one it may have been told to cut since.
+    /// The last position acknowledged on this connection; for an observer, the last one known to be received. Entries
+    /// acknowledged on an earlier connection may have been truncated since.
     pub(crate) acked: Position,
-    /// When it acknowledged NEWLEADER.
+    /// When the learner acknowledged NEWLEADER.
     pub(crate) acked_since: Instant,
-    /// The bytes of the history up to there.
+    /// Cumulative log size at `acked`.
     pub(crate) acked_bytes: u64,
-    /// The size of the history at which its credit for forwarded writes is used up: see `pacing`.
+    /// Cumulative log size at which the credit for forwarded writes runs out; see `pacing`.
     pub(crate) credit_until: u64,
-    /// What it must be told once it is committed: the SYNCs that it waits for.
+    /// Sync requests that await a SYNC reply.
     pub(crate) syncs: VecDeque<PendingSync>,
     pub(crate) probe: ProbeProgress,
 }
@@ -34,57 +35,57 @@ pub(crate) struct Learner {
 /// The stage of a connected learner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Stage {
-    /// It has introduced itself and waits for the epoch.
+    /// Registered; waiting for the epoch to be chosen.
     Epoch,
-    /// It was told the epoch.
+    /// LEADERINFO was sent; waiting for ACKEPOCH.
     AckEpoch,
-    /// It has accepted the epoch, and waits for a quorum to do so.
+    /// Accepted the epoch; waiting for a quorum to accept it.
     Elected {
-        /// What it has.
+        /// The learner's last transaction.
         last: Option<Position>,
     },
-    /// The log on disk is asked whether it holds what the learner has.
+    /// Looking up the learner's last transaction on disk, to choose the sync mode.
     Choosing {
-        /// What it has.
+        /// The learner's last transaction.
         last: Position,
     },
-    /// It is sent a snapshot.
+    /// Receiving a snapshot.
     Snapshot {
-        /// What that stands for.
+        /// The last transaction in the snapshot.
         position: Position,
-        /// Whether it is on its way already: an earlier one may have to end first.
+        /// Whether the transfer has started. An earlier transfer may have to finish first.
         sent: bool,
     },
-    /// It is sent the history after this.
+    /// Receiving missing transactions.
     Feeding {
         /// The last transaction sent.
         sent: Position,
     },
-    /// It was sent all and NEWLEADER: new proposals go to it as they come.
+    /// The history and NEWLEADER were sent. New proposals are forwarded immediately.
     Synchronized,
-    /// It has acknowledged NEWLEADER.
+    /// Acknowledged NEWLEADER.
     Acked,
-    /// It was told to serve.
+    /// UPTODATE was sent.
     Serving,
 }
 
 impl Stage {
-    /// New proposals and commits go to this learner.
+    /// Whether the learner receives new proposals and commits.
     pub(crate) fn is_forwarding(self) -> bool {
         matches!(self, Stage::Synchronized | Stage::Acked | Stage::Serving)
     }
 
-    /// It has acknowledged NEWLEADER.
+    /// Whether the learner has acknowledged NEWLEADER.
     pub(crate) fn has_acked(self) -> bool {
         matches!(self, Stage::Acked | Stage::Serving)
     }
 
-    /// It has accepted the epoch.
+    /// Whether the learner has accepted the epoch.
     pub(crate) fn has_accepted(self) -> bool {
         !matches!(self, Stage::Epoch | Stage::AckEpoch)
     }
 
-    /// It is this learner's turn to speak.
+    /// Whether a packet is expected from the learner.
     pub(crate) fn is_awaited(self) -> bool {
         matches!(self, Stage::AckEpoch) || self.is_forwarding()
     }
@@ -106,7 +107,6 @@ impl Learner {
         }
     }
 
-    /// What others may know of it.
     pub(crate) fn status(&self) -> crate::LearnerStatus {
         let (synced, pending_syncs) = (self.stage.has_acked(), self.syncs.len());
         crate::LearnerStatus { observer: !self.counts, synced, acked: self.acked, pending_syncs }
@@ -123,7 +123,7 @@ impl RoleState {
         }
     }
 
-    /// All of them.
+    /// The learners of this leader, or the observers of this follower.
     pub(crate) fn learners_mut(&mut self) -> Option<&mut SmallMap<NodeId, Learner>> {
         match self {
             RoleState::Leading(leading) => Some(&mut leading.learners),
@@ -140,27 +140,27 @@ impl RoleState {
 }
 
 impl Leading {
-    /// Whether a learner, an observer or not, has acknowledged the history with which the epoch begins.
+    /// Whether a follower or observer has acknowledged the epoch's initial history.
     pub(crate) fn has_history(&self, id: NodeId) -> bool {
         self.learners.get(&id).is_some_and(|learner| learner.stage.has_acked())
     }
 
-    /// What a voter has acknowledged.
+    /// The last position that a voter has acknowledged.
     pub(crate) fn acked(&self, id: NodeId) -> Position {
         self.learners.get(&id).filter(|learner| learner.counts).map_or(Position::ZERO, |learner| learner.acked)
     }
 }
 
 impl Zab {
-    /// Closes a learner's link.
+    /// Removes and disconnects a learner.
     pub(crate) fn dismiss(&mut self, learner: NodeId, because: DropLearnerReason) {
         self.is.forget_learner(learner);
         self.disk.forget(learner);
         self.turn_away(learner, because);
     }
 
-    /// Records the lists in a follower's notification as that follower's own (see `lists`). A peer that only believes that this server leads has no
-    /// link, and is ignored.
+    /// Pins the server lists in a connected follower's notification (see `lists`). Ignores peers that name this server as leader
+    /// but are not connected.
     pub(crate) fn consider_followers_lists(&mut self, from: NodeId, notification: &Notification) {
         let follows = matches!(notification.state, State::Following | State::Observing);
         if follows && notification.vote.leader == self.id().0 as i64 && has_link(&self.is, from) {
@@ -168,20 +168,18 @@ impl Zab {
         }
     }
 
-    /// What was said in the name of a follower counts once its link is gone.
+    /// Unpins the server lists of disconnected followers, so that deferred reports take effect.
     pub(crate) fn release_lists_of_lost(&mut self) {
         let blank = self.is_blank();
         self.lists.release_lost(|id| has_link(&self.is, id), blank);
     }
 
-    /// What others may know of the learners.
     pub(crate) fn learners_seen(&self) -> impl Iterator<Item = (NodeId, crate::LearnerStatus)> {
         let leading = if let RoleState::Leading(leading) = &self.is { Some(leading) } else { None };
         leading.into_iter().flat_map(|leading| &leading.learners).map(|(&id, learner)| (id, learner.status()))
     }
 }
 
-/// Whether a learner of this leader has a link that stands.
 fn has_link(is: &RoleState, learner: NodeId) -> bool {
     matches!(is, RoleState::Leading(leading) if leading.learners.contains_key(&learner))
 }

@@ -1,7 +1,7 @@
 //! ZooKeeper's Fast Leader Election and Zab, as a pure function of messages and time.
 //!
-//! [`Zab`] is one server of an ensemble. It does no IO and reads no clock. That is the work of a driver, which passes events in ([`Input`]) and
-//! carries out what comes back ([`Output`]). This driver runs three servers in memory:
+//! [`Zab`] is one server of an ensemble. It performs no I/O and reads no clock: a driver feeds it events ([`Input`]) and executes
+//! the resulting actions ([`Output`]). The following driver runs three servers in memory:
 //!
 //! ```
 //! use bytes::Bytes;
@@ -9,7 +9,7 @@
 //! use std::collections::{BTreeMap, VecDeque};
 //! use zab::{Config, Recovered, Zab};
 //!
-//! // New servers, whose disks are empty. After a restart, `Recovered` tells what is on the disk.
+//! // The servers start with empty disks. After a restart, `Recovered` holds the persisted state.
 //! let ids = [NodeId(1), NodeId(2), NodeId(3)];
 //! let config = |id: NodeId| Config::new(id, Configuration::of(ids));
 //! let mut servers = BTreeMap::from(ids.map(|id| (id, Zab::new(config(id), Recovered::default(), id.0, Instant::ZERO))));
@@ -17,7 +17,7 @@
 //! let (mut now, mut events, mut disk, mut applied) = (Instant::ZERO, VecDeque::new(), Vec::new(), Vec::new());
 //! let mut command = Some(Bytes::from("hello"));
 //! while applied.len() < 3 {
-//!     // Wait for an event, but not beyond `deadline()`: then a vote or a ping is due, or a time limit ends.
+//!     // Wait for an event or until `deadline()`, when the next timer expires.
 //!     let (id, input) = events.pop_front().unwrap_or_else(|| {
 //!         let (deadline, id) = servers.iter().map(|(&id, zab)| (zab.deadline(), id)).min().unwrap();
 //!         now = now.max(deadline);
@@ -28,31 +28,31 @@
 //!     zab.step(now, input, &mut outputs);
 //!     for output in outputs {
 //!         match output {
-//!             // First write this and sync it, then say `Persisted`. Until then `zab` holds back all messages that
-//!             // depend on this write: the promise of an epoch, for example, or the acknowledgement of a transaction.
+//!             // Write and fsync, then report `Persisted`. Until then `zab` withholds the messages that
+//!             // depend on the write, such as ACKEPOCH and ACK.
 //!             Output::Persist(persist) => {
 //!                 let ticket = persist.ticket;
 //!                 disk.push((id, persist));
 //!                 events.push_back((id, Input::Persisted { ticket }));
 //!             }
-//!             // Send this at once, in order. It depends on no write that is still open.
+//!             // Send immediately and in order. The message does not depend on a pending write.
 //!             Output::Send { to, message } => events.push_back((to, Input::Receive { from: id, message })),
-//!             // Open a link to the leader, then tell both ends.
+//!             // Connect to the leader, then notify both ends.
 //!             Output::Connect { peer, link } => {
 //!                 events.push_back((id, Input::Connected { peer, link, incarnation: 0 }));
 //!                 events.push_back((peer, Input::Connected { peer: id, link, incarnation: 0 }));
 //!             }
-//!             // These transactions are committed: apply them, then say `Applied`.
+//!             // Apply the committed transactions, then report `Applied`.
 //!             Output::Apply { entries } => {
 //!                 let position = entries.last().unwrap().position;
 //!                 applied.extend(entries.into_iter().map(|entry| (id, entry.data)));
 //!                 events.push_back((id, Input::Applied { position }));
 //!             }
-//!             // The other outputs close links, and serve reads, long logs, snapshots and status.
+//!             // The other outputs cover disconnects, reads, log fetches, snapshots and status.
 //!             _ => {}
 //!         }
 //!     }
-//!     // A client's command goes to the leader: there `next()` is `Some`, once a quorum follows.
+//!     // Propose on the leader. `next()` returns `Some` once its epoch is established.
 //!     if zab.next().is_some() && let Some(command) = command.take() {
 //!         events.push_back((id, Input::Propose { commands: vec![command] }));
 //!     }
@@ -61,50 +61,50 @@
 //! assert_eq!(applied, ids.map(|id| (id, Bytes::from("hello"))));
 //! ```
 //!
-//! In `examples/three_servers.rs` the leader dies, another takes over, and the first comes back with what is on its disk.
+//! `examples/three_servers.rs` adds a leader crash, failover and recovery from disk.
 //!
-//! This follows Flavio Junqueira, Benjamin Reed and Marco Serafini, "Zab: High-performance broadcast for primary-backup systems"
-//! (2011; cited as Zab paper), as ZooKeeper's servers practise it since 3.4 ("Zab 1.0", cited by class and method), so that a
-//! server can serve beside Java's.
+//! The crate implements Flavio Junqueira, Benjamin Reed and Marco Serafini, "Zab: High-performance broadcast for primary-backup
+//! systems" (2011; cited as Zab paper) in the variant that ZooKeeper has used since 3.4 ("Zab 1.0", cited by class and method),
+//! so it interoperates with Java servers.
 //!
 //! ```text
-//!   phase 0   election          who has the best history?            3888, notifications
-//!   phase 1   discovery         a quorum promises the next epoch     2888, FOLLOWERINFO … ACKEPOCH
-//!   phase 2   synchronization   a quorum takes the leader's history  2888, DIFF | TRUNC | SNAP … NEWLEADER, UPTODATE
-//!   phase 3   broadcast         PROPOSAL, ACK, COMMIT                2888
+//!   phase 0   election          find the most recent history          3888, notifications
+//!   phase 1   discovery         a quorum accepts the next epoch       2888, FOLLOWERINFO … ACKEPOCH
+//!   phase 2   synchronization   a quorum adopts the leader's history  2888, DIFF | TRUNC | SNAP … NEWLEADER, UPTODATE
+//!   phase 3   broadcast         PROPOSAL, ACK, COMMIT                 2888
 //! ```
 //!
-//! Everything goes through [`Consensus::step`]. A step looks at the time first, then at its input. Then it emits what follows: entries to apply,
-//! reads to answer, at most one write, and the messages that need not wait for a write. Other messages wait in `disk` until their write is
-//! synced. So the driver carries out each output at once.
+//! The entry point is [`Consensus::step`]. A step handles expired timers, then its input. It emits entries to apply, completed
+//! reads, at most one write, and the messages that do not depend on a pending write. Other messages are withheld in `disk` until
+//! their write is durable, so the driver can execute every output immediately.
 //!
-//! Beyond what [`Output`] and [`Input`] say, a driver of Zab keeps to these rules:
+//! In addition to the contracts of [`Output`] and [`Input`], a Zab driver must:
 //!
-//! - It opens election links itself, whenever there is something to send. It opens a quorum link only for `Output::Connect`.
-//! - If a link cannot be made, it reports `Input::Disconnected`, as for a link that is lost.
-//! - After `Output::Disconnect` it closes the link and delivers nothing more from it. It need not report the link's end.
-//! - It writes a `Persist`'s log entries before its promise, or both as one.
-//! - It answers a `Fetch` for a peer only when that peer's link has taken what was sent before. Otherwise a learner that lags would fill the
+//! - Open election links on demand, and quorum links only on `Output::Connect`.
+//! - Report a failed connection attempt as `Input::Disconnected`.
+//! - Close the link on `Output::Disconnect` and deliver no further messages from it. Reporting this disconnect is optional.
+//! - Write the log entries of a `Persist` before its hard state, or both atomically.
+//! - Complete a `Fetch` for a peer only after the link has accepted all earlier data. Otherwise a slow learner would exhaust
 //!   memory.
 //!
-//! The files, for readers of the source:
+//! Source layout:
 //!
-//! | file | idea |
+//! | Module | Purpose |
 //! |---|---|
-//! | `role`, `rejection` | the roles, and how a server changes its role; a leader that turns this server away again and again |
+//! | `role`, `rejection` | role transitions; backoff after repeated rejection by a leader |
 //! | `election`, `vote` | Fast Leader Election |
-//! | `lead`, `watch` | the leader's discovery and synchronization; its time limits and pings |
-//! | `learner`, `sync` | what a leader knows of a learner; how it brings one up to date |
-//! | `broadcast`, `pacing` | the leader's proposals and commits; when they wait for a learner |
-//! | `follow`, `catch_up` | the learner's discovery; its synchronization and broadcast |
-//! | `master`, `observe` | a follower that serves observers in its leader's place; how an observer finds one |
-//! | `apply`, `tell` | what reaches the state machine; sessions and clients' writes, which travel beside the log |
+//! | `lead`, `leader_timers` | leader-side discovery and synchronization; timeouts and pings |
+//! | `learner`, `sync` | the leader's per-learner state; learner synchronization |
+//! | `broadcast`, `pacing` | proposals and commits; backpressure |
+//! | `follow`, `catch_up` | learner-side discovery; synchronization and broadcast |
+//! | `master`, `observe` | observer masters; master selection |
+//! | `apply`, `forward` | applying entries; forwarding session messages and client writes |
 //! | `read`, `read_only` | linearizable reads (`sync`); reads without a leader |
-//! | `history`, `disk` | the log's newest part; what is being written, and which messages wait for it |
-//! | `lists` | which servers make a quorum while the list of servers is being changed |
-//! | `memberships` | which servers make a quorum if the log changes the list, and who leads then |
-//! | `decision`, `reason` | what a server decided, and why |
-//! | `invariant` | what is always true of one server |
+//! | `history`, `disk` | the in-memory log tail; pending writes and withheld messages |
+//! | `lists` | quorums during a membership change by rolling restart |
+//! | `memberships` | quorums and leadership transfer during dynamic reconfiguration |
+//! | `decision`, `reason` | decision events and their reasons |
+//! | `invariant` | single-server invariants |
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -180,12 +180,12 @@ use sync::PendingLogRead;
 
 type ZabOutput = Output<Message, Decision>;
 
-/// Epochs are the high halves of zxids, which Java's servers compare as signed numbers.
+/// Maximum epoch. The epoch is the upper half of a zxid, which Java compares as a signed integer.
 const EPOCH_MAX: u64 = i32::MAX as u64;
-/// Each election raises the epoch only a little. A peer that is further ahead than this is not trusted.
+/// Maximum plausible lead of a peer's epoch over ours. An election raises the epoch only slightly.
 const EPOCH_LEAP_MAX: u64 = 1 << 24;
 
-/// One thing leads to another within a step, but limits of no time at all would lead on without end.
+/// Maximum number of timer passes per step. Zero timeouts would otherwise cause an infinite loop.
 const SETTLE_MAX: usize = 16;
 
 /// One server of a ZooKeeper ensemble. Its driver steps it through [`Consensus`].
@@ -195,84 +195,85 @@ pub struct Zab {
     observing: ObserverConfig,
     read_only: ReadOnlyMode,
     lists: ServerLists,
-    /// If the log may change the list of servers.
+    /// `Some` if dynamic reconfiguration is enabled.
     memberships: Option<Memberships>,
     chance: Chance,
-    /// The moment of the last step.
+    /// Time of the last step.
     now: Instant,
-    /// When this server last found that it had stood still.
+    /// When this server last detected a process pause.
     returned: Instant,
 
-    // What must not be forgotten: see `disk`.
-    /// acceptedEpoch: the last epoch promised.
+    // Persistent state; see `disk`.
+    /// acceptedEpoch: the last epoch accepted in discovery.
     accepted: u64,
-    /// currentEpoch: the epoch whose leader shaped this server's history.
+    /// currentEpoch: the epoch of the last leader whose history this server adopted.
     current: u64,
     history: LogTail,
     disk: PersistTracker,
-    /// Whether its data can be trusted.
+    /// False if the database may have lost data.
     trusted: bool,
     /// The newest durable snapshot.
     snapshot: Position,
 
     is: RoleState,
-    /// It votes, and may lead; else it only observes. Settled whenever it begins to look for a leader.
+    /// Whether this server votes and may lead. Recomputed at the start of each election.
     votes: bool,
-    /// It follows as a voter does: see `takes_part()`. Settled with `votes`.
+    /// Cached result of `is_participant()`, updated together with `is_voter`.
     takes_part: bool,
     /// The logical clock.
     round: i64,
-    /// The vote that stands, and its round.
+    /// The winning vote of the last election, and its round.
     vote: Vote,
     vote_round: i64,
-    /// Voters at whose election port no process listens.
+    /// Voters whose election port refused the connection.
     refused: SmallSet<NodeId>,
-    /// The leader that it left last, if that did not keep it.
+    /// Backoff for the previous leader, if it rejected this server.
     rebuff: Option<RejoinBackoff>,
-    /// Which followers this observer has tried.
+    /// The followers that this observer has tried as its master.
     search: Option<MasterSearch>,
-    /// The vote for the next election, after this server has handed leadership over.
+    /// Initial vote for the election that follows a leadership transfer.
     hands_over_to: Option<Vote>,
-    /// An epoch accepted by a peer that therefore could not follow. The next epoch that this server begins is higher.
+    /// The next epoch that this server proposes must exceed this value. Raised when a peer cannot follow because it accepted a
+    /// later epoch.
     epoch_floor: u64,
-    /// Learners that came before it was known who leads.
+    /// Learners that connected before the leader was known.
     early: SmallMap<NodeId, EarlyLearner>,
 
     committed: Position,
     applied: Position,
-    /// The last entry that the state machine was handed and has not confirmed.
+    /// The last entry of the in-flight `Output::Apply`.
     applying: Option<Position>,
-    /// What is being read of the log for the machine.
+    /// The in-flight log read for the state machine.
     reading: Option<PendingReadForApply>,
-    /// Counts the connections of learners, so that what was asked for one is not given to the next.
+    /// Counter for learner connection ids, which keep a stale response from reaching a new connection.
     connections: u64,
-    /// What is asked of the log for peers.
+    /// In-flight log reads for peers.
     asked: SmallMap<NodeId, PendingLogRead>,
-    /// Peers that a snapshot is being sent to.
+    /// Peers that are receiving a snapshot.
     sending: SmallSet<NodeId>,
-    /// What the snapshot that is being put into force will hold.
+    /// Position of the snapshot being installed.
     installing: Option<Position>,
-    /// Sessions to tell the leader of with the next answer to a ping, and their time-outs.
+    /// Touched sessions and their timeouts, to report in the next ping reply.
     touched: BTreeMap<i64, i32>,
-    /// The position in the last ping, until sessions were sent after its answer.
+    /// Position in the last ping. Cleared when a second reply has carried the touched sessions.
     pinged: Option<Position>,
 
-    /// Epoch and role as they were last shown.
+    /// Epoch and role last reported to the driver.
     shown: (u64, consensus::Role),
-    /// What this step says to peers.
+    /// Network outputs of the current step.
     outbox: Vec<ZabOutput>,
-    /// What this step asks for.
+    /// Other outputs of the current step.
     out: Vec<ZabOutput>,
 }
 
 impl Zab {
-    /// Starts a server at `now` with what is on its disk. It looks for a leader.
+    /// Creates a server in the LOOKING state from its recovered data.
     ///
-    /// `seed` only spreads the moments at which observers look for a new leader. Give every server another one.
+    /// `seed` is used only to randomize observer reconnects. Use a different seed for each server.
     ///
     /// # Panics
     ///
-    /// If `recovered` contradicts itself: `tail` must end at `last`, and `snapshot` must not be later.
+    /// Panics if `recovered` is inconsistent: `tail` must end at `last`, and `snapshot` must not exceed `last`.
     pub fn new(config: Config, recovered: Recovered, seed: u64, now: Instant) -> Zab {
         let Recovered { promise, snapshot, last, tail, before, trusted } = recovered;
         let memberships = config
@@ -280,10 +281,10 @@ impl Zab {
             .as_ref()
             .map(|reconfiguration| Memberships::new(reconfiguration, promise.current, last, &tail));
         let history = LogTail::new(before, tail);
-        assert_eq!(history.last(), last, "the tail of the log does not end where the log ends");
-        assert!(snapshot <= last, "the snapshot {snapshot} is later than everything: {last}");
-        // Data without epochs (Java creates the files from the last zxid), or whose currentEpoch lags behind its log: a crash
-        // between the sync of the transactions and that of currentEpoch, which is then still what counts.
+        assert_eq!(history.last(), last, "recovered tail must end at the last log position");
+        assert!(snapshot <= last, "snapshot {snapshot} is past the last position {last}");
+        // The epoch files may be missing (Java recreates them from the last zxid). currentEpoch may also lag the log after a
+        // crash between the two fsyncs; the stored currentEpoch remains authoritative in that case.
         let accepted = promise.epoch.max(promise.current).max(last.epoch);
         let earlier = if config.is_bent(mutant::Mutant::OnlyOneListCounts) { Vec::new() } else { config.earlier.clone() };
         let lists = ServerLists::new(config.id, config.configuration.clone(), earlier);
@@ -324,7 +325,7 @@ impl Zab {
             installing: None,
             touched: BTreeMap::new(),
             pinged: None,
-            // What a replica believes of a protocol that has said nothing.
+            // The role that a replica assumes before the first `ChangeRole`.
             shown: (accepted, consensus::Role::Follower { leader: None }),
             outbox: Vec::new(),
             out: Vec::new(),
@@ -389,7 +390,7 @@ impl Consensus for Zab {
     }
 
     fn is_sure(&self) -> bool {
-        // What followers know of their clients' signs of life comes with their pings.
+        // After a pause, wait for ping replies, which carry the followers' session keep-alives.
         self.returned == Instant::ZERO || self.now.since(self.returned) >= self.config.tick / 2
     }
 
@@ -407,7 +408,6 @@ impl Consensus for Zab {
 }
 
 impl Zab {
-    /// What time has brought.
     fn on_time(&mut self) {
         self.look_on_time();
         self.lead_on_time();
@@ -440,7 +440,6 @@ impl Zab {
         }
     }
 
-    /// A packet from a learner that this server leads.
     fn on_learner_packet(&mut self, from: NodeId, packet: Packet) {
         match packet {
             Packet::AckEpoch { current, last } => self.on_ack_epoch(from, current, last),
@@ -452,11 +451,10 @@ impl Zab {
                 self.on_learner_note(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
             }
             Packet::SyncRequest => self.on_sync_request(from),
-            _ => self.dismiss(from, DropLearnerReason::Nonsense { what: "a packet that only leaders send" }),
+            _ => self.dismiss(from, DropLearnerReason::Nonsense { what: "received a leader-only packet from a learner" }),
         }
     }
 
-    /// A packet from the leader that this server follows.
     fn on_leader_packet(&mut self, from: NodeId, packet: Packet) {
         let RoleState::Following(following) = &self.is else { return };
         if matches!(following.stage, follow::Stage::Connecting { .. }) {
@@ -475,28 +473,28 @@ impl Zab {
             Packet::Revalidate(note) => self.on_revalidate(from, note),
             Packet::Sync => self.on_sync(from),
             Packet::Activate { position } => self.on_activate(position),
-            Packet::Snapshot { .. } => self.leave(LeaveReason::Nonsense { what: "a snapshot without its bytes" }),
+            Packet::Snapshot { .. } => self.leave(LeaveReason::Nonsense { what: "received SNAP without snapshot data" }),
             Packet::LearnerInfo { .. }
             | Packet::AckEpoch { .. }
             | Packet::Ack { .. }
             | Packet::Request(_)
-            | Packet::SyncRequest => self.leave(LeaveReason::Nonsense { what: "a packet that only learners send" }),
+            | Packet::SyncRequest => self.leave(LeaveReason::Nonsense { what: "received a learner-only packet from the leader" }),
         }
     }
 
     /// Handles a packet from a peer that believes that this server is its leader.
     fn on_first_packet(&mut self, from: NodeId, packet: Packet) {
         let Packet::LearnerInfo { accepted, observer, config_version } = packet else {
-            // Late words over a link that was closed.
-            return self.explain(Decision::Nonsense { from, what: "a packet from nobody that it leads or follows" });
+            // A late packet from a closed connection.
+            return self.explain(Decision::Nonsense { from, what: "sender is neither the leader nor a connected learner" });
         };
         match &self.is {
             RoleState::Leading(_) => self.on_learner_info(from, packet),
             RoleState::Following(_) if observer && self.is_observer_master() => {
                 self.on_observer_info(from, accepted, config_version)
             }
-            // Its election may end a moment later than the learner's did.
-            // Or a change of the servers makes it the leader, and its follower has heard that first.
+            // Our election may finish slightly after the learner's, or the learner may be first to see a reconfig that makes us
+            // the leader.
             RoleState::Looking(_) | RoleState::Following(_) if self.may_lead_soon() => {
                 let early = self.early.get_or_insert_with(from, || EarlyLearner { since: self.now, info: None });
                 early.info = Some(packet);
@@ -541,9 +539,9 @@ impl Zab {
         }
     }
 
-    /// A learner's link is gone, and what it acknowledged over it counts no more: it may be told to cut it.
+    /// Removes a disconnected learner. Its ACKs no longer count, because it may later have to truncate those entries.
     fn forget_learner(&mut self, peer: NodeId) {
-        // What this step has said to it was meant for that link.
+        // Discard packets queued for the old connection.
         self.outbox.retain(|out| !matches!(out, Output::Send { to, message: Message::Packet(_) } if *to == peer));
         self.disk.forget(peer);
         self.is.forget_learner(peer);
@@ -553,7 +551,7 @@ impl Zab {
         self.early.values().map(|early| early.since + self.config.patience()).min().unwrap_or(Instant::NEVER)
     }
 
-    /// Who came too early is kept waiting for as long as Java's learners try to connect.
+    /// Disconnects early learners that have waited for as long as a Java learner retries its connection.
     fn turn_away_early(&mut self) {
         let waited = self.config.patience();
         let over = self.early.iter().filter(|(_, early)| self.now.since(early.since) >= waited);
@@ -562,7 +560,7 @@ impl Zab {
         }
     }
 
-    /// Everything up to `ticket` is on disk: what waited for it happens.
+    /// Resumes the work that was waiting for the writes up to `ticket`.
     fn on_persisted(&mut self, ticket: Ticket) {
         for (to, packet) in self.disk.on_persisted(ticket) {
             self.outbox.push(packet_to(to, packet));
@@ -571,12 +569,12 @@ impl Zab {
         self.follow_on_persisted();
     }
 
-    /// What follows from a step, in the order in which it is shown.
+    /// Advances derived state and emits the step's outputs in order.
     fn settle(&mut self) {
         self.release_lists_of_lost();
         self.let_go_of_lists();
         self.retire();
-        // A deadline of the new role may have passed long ago: a server that is elected while its disk hangs cannot lead.
+        // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
         self.consider_voters_who_look();
         for _ in 0..SETTLE_MAX {
             if self.deadline() > self.now {

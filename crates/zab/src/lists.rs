@@ -1,42 +1,40 @@
-//! Quorums while the list of servers is being changed.
+//! Quorums during a membership change by rolling restart.
 //!
-//! ZooKeeper operators change `server.N` lines by restarting one server after the other, so for a while some go by the old list and some by the new
-//! one. A quorum of one need not meet a quorum of the other: two leaders could be established side by side, as they can among Java's servers
-//! (ZOOKEEPER-107 is why there is a dynamic reconfiguration at all). What makes any two quorums meet here is what joint consensus asks for (Raft §6),
-//! as far as each server can know it:
+//! While operators roll out new `server.N` lines, some servers use the old server list and some the new one. Their quorums need
+//! not intersect, so Java can establish two leaders at once (the motivation for dynamic reconfiguration, ZOOKEEPER-107). This
+//! module ensures intersection by applying joint consensus (Raft §6) to all lists that a server knows:
 //!
 //! ```text
-//!   the present list      what this server was started with
-//!   earlier lists         what it went by before, as long as what was committed by them may be nowhere else: kept on its disk.
-//!                         A server without any history takes over what it hears
-//!   the others' lists     present and earlier, heard in the election (notifications carry them)
-//!   a follower's lists    what it said itself once this server led it, as long as its link stands
+//!   current list     the list that this server was started with
+//!   previous lists   persisted while data committed under them may exist nowhere else;
+//!                    a server without history adopts the lists of its peers
+//!   peer lists       each peer's current and previous lists, from its notifications
+//!   pinned lists     reported by a connected follower, and fixed until it disconnects
 //!
-//!   to elect, to lead, to commit: a quorum of all lists by which those go who make it up
-//!   to join the leader:           a quorum of any of these lists follows already
+//!   to elect, lead or commit:  a quorum of every list that any member of the quorum uses
+//!   to join a leader:          a quorum of any one of these lists already follows it
 //! ```
 //!
-//! A voter of an earlier list still votes, and may lead, even if the present one makes it an observer: it may hold what the new voters lack. A Java
-//! leader counts by its own list alone.
+//! A voter in a previous list still votes and may lead, even if the current list makes it an observer, because it may have data
+//! that the new voters lack. A Java leader uses only its own list.
 
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, Position, SmallMap};
 
-/// The server lists that count for this server's quorums.
+/// The server lists that determine this server's quorums.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerLists {
     me: NodeId,
     present: Configuration,
     earlier: Vec<Configuration>,
-    /// By which lists others go: the present one first.
+    /// The lists that each peer uses, starting with its current list.
     others: SmallMap<NodeId, Vec<Configuration>>,
-    /// The followers whose own word on their lists holds, and what was said in their names since.
+    /// Followers whose lists are pinned, each with the latest deferred report received under its id.
     held: SmallMap<NodeId, Vec<Configuration>>,
-    /// Nobody goes by anything but the present list.
+    /// Whether all known lists are equivalent to the current list.
     is_one: bool,
 }
 
-/// Whether the same servers make a quorum of both.
 fn count_alike(one: &Configuration, other: &Configuration) -> bool {
     let group = |list: &Configuration, id: &NodeId| list.hierarchy.as_ref().map(|hierarchy| hierarchy.groups.get(id).copied());
     let alike = |id: &NodeId| group(one, id) == group(other, id) && one.weight(*id) == other.weight(*id);
@@ -52,20 +50,20 @@ impl ServerLists {
         lists
     }
 
-    /// The log says by which lists this server goes.
+    /// Replaces the local lists with those from dynamic reconfiguration.
     pub(crate) fn replace(&mut self, present: Configuration, pending: Vec<Configuration>) {
         self.earlier = pending.into_iter().filter(|pending| !count_alike(pending, &present)).collect();
         self.present = present;
         self.compare();
     }
 
-    /// Earlier lists that still count.
+    /// Previous lists that still apply.
     pub(crate) fn earlier(&self) -> &[Configuration] {
         &self.earlier
     }
 
-    /// Another server says by which lists it goes. If this one is `blank` it owes nothing to any list of its own, but what was committed by
-    /// those must not be overruled with its help.
+    /// Records the lists that a peer uses. A server without history (`is_fresh`) also adopts them, so that it cannot help to
+    /// overwrite data committed under them.
     pub(crate) fn hear(&mut self, server: NodeId, lists: &[Configuration], blank: bool) {
         let lists: Vec<Configuration> = lists.iter().filter(|list| !list.voters.is_empty()).cloned().collect();
         if lists.is_empty() {
@@ -90,14 +88,15 @@ impl ServerLists {
         self.compare();
     }
 
-    /// A follower has just said itself by which lists it goes. A server reads its list when it starts, so that holds as long as its link. What is
-    /// said in its name meanwhile was said earlier and came late, or a copy says it, or the follower's next process: then the link ends soon.
+    /// Pins the lists that a connected follower has just reported. A server reads its list only at startup, so they are valid for
+    /// the whole connection. A conflicting report is delayed, comes from a clone, or comes from a restarted process whose old
+    /// connection is about to close.
     pub(crate) fn hold(&mut self, follower: NodeId, blank: bool) {
         self.release(follower, blank);
         self.held.insert(follower, Vec::new());
     }
 
-    /// Followers without a link may have been restarted with another list: what was said in their names counts.
+    /// Applies the deferred reports of disconnected followers, which may have restarted with a different list.
     pub(crate) fn release_lost(&mut self, has_link: impl Fn(NodeId) -> bool, blank: bool) {
         let lost: Vec<NodeId> = self.held.keys().copied().filter(|&id| !has_link(id)).collect();
         for lost in lost {
@@ -111,9 +110,8 @@ impl ServerLists {
         }
     }
 
-    /// Drops an earlier list that a quorum of its voters has dropped already. A peer that no longer uses the list has seen that it was safe to drop.
-    /// This server missed that, so it trusts the quorum and adopts their lists: what the dropped list committed may exist only on a quorum of an
-    /// intermediate list.
+    /// Drops a previous list if a quorum of its voters has already found it safe to drop. Also adopts the lists of that quorum,
+    /// because data committed under the dropped list may exist only on a quorum of an intermediate list.
     fn let_go_as_others_did(&mut self) {
         for index in (0..self.earlier.len()).rev() {
             let list = &self.earlier[index];
@@ -133,9 +131,11 @@ impl ServerLists {
         }
     }
 
-    /// This server serves under `leader`. If that goes by the present list, all that was committed by earlier ones is on a quorum of the present one.
-    /// And if a quorum of an earlier list goes by the present one, too, nothing more is committed without that: each quorum of it contains a server
-    /// that requires a quorum of the present one. Then the earlier list no longer counts for any server.
+    /// Drops obsolete lists while serving under `leader`.
+    ///
+    /// If the leader uses the current list, all data committed under previous lists is on a quorum of the current one. If a
+    /// quorum of a previous list also uses the current list, each of its quorums contains a server that requires a current quorum
+    /// for further commits. That previous list is then obsolete for all servers.
     pub(crate) fn let_go(&mut self, leader: NodeId) {
         if self.is_one || !self.agrees(leader) {
             return;
@@ -156,7 +156,7 @@ impl ServerLists {
         self.is_one = self.earlier.is_empty() && others.all(|list| count_alike(list, &self.present));
     }
 
-    /// Whether a server is known to go by the present list.
+    /// Whether a server is known to use the current list.
     fn agrees(&self, id: NodeId) -> bool {
         let said = |lists: &Vec<Configuration>| lists.first().is_some_and(|list| count_alike(list, &self.present));
         id == self.me || self.others.get(&id).is_some_and(said)
@@ -166,30 +166,30 @@ impl ServerLists {
         core::iter::once(&self.present).chain(&self.earlier)
     }
 
-    /// The lists of another server by which this one does not go.
+    /// The lists that a peer uses and this server does not.
     fn strange(&self, id: NodeId) -> impl Iterator<Item = &Configuration> {
         let lists = self.others.get(&id).into_iter().flatten();
         lists.filter(|list| !self.own().any(|own| count_alike(own, list)))
     }
 
-    /// Whether a server votes by this server's lists.
+    /// Whether a server is a voter in any local list.
     pub(crate) fn is_voter(&self, id: NodeId) -> bool {
         self.own().any(|list| list.voters.contains(&id))
     }
 
-    /// What a server's word weighs at most.
+    /// A server's maximum weight across the local lists.
     pub(crate) fn weight(&self, id: NodeId) -> u64 {
         self.own().map(|list| list.weight(id)).max().unwrap_or(0)
     }
 
-    /// Whether a server may be voted for. Who missed that a list was let go may need a leader that votes by it, and everybody else has to
-    /// vote for the same: so any list counts here by which a voter goes.
+    /// Whether a server is eligible as leader. A voter that has not yet dropped a list may need a leader from it, and all votes
+    /// must converge, so every list in use by a voter applies.
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
         let theirs = self.others.iter().filter(|&(&other, _)| self.is_voter(other)).flat_map(|(_, lists)| lists);
         self.own().chain(theirs).any(|list| list.weight(id) > 0)
     }
 
-    /// Everybody who votes by this server's lists.
+    /// The voters of all local lists.
     pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
         let earlier = self.earlier.iter().enumerate().flat_map(move |(index, list)| {
             let known = move |id: &NodeId| {
@@ -200,25 +200,25 @@ impl ServerLists {
         self.present.voters.iter().chain(earlier).copied()
     }
 
-    /// Whether some other server does not know this one: it answers, but tells no news by itself.
+    /// Whether some peer does not list this server as a voter. Such a peer replies, but sends no unsolicited notifications.
     pub(crate) fn is_stranger_to_somebody(&self) -> bool {
         self.others.values().any(|lists| !lists.iter().any(|list| list.voters.contains(&self.me)))
     }
 
-    /// Whether the servers for which `holds` is true may decide.
+    /// Whether the servers that satisfy `predicate` form a quorum.
     pub(crate) fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         if !self.own().all(|list| list.is_quorum(&holds)) {
             return false;
         }
-        // Either they are a quorum by the lists of all of them, or those who go by this server's lists are one without the rest.
+        // Either they form a quorum of all their lists, or the subset that uses only local lists forms a quorum alone.
         let mut strange = self.others.keys().filter(|&&id| holds(id)).flat_map(|&id| self.strange(id));
         self.is_one
             || strange.all(|list| list.is_quorum(&holds))
             || self.own().all(|list| list.is_quorum(|id| holds(id) && self.strange(id).next().is_none()))
     }
 
-    /// Whether the servers for which `holds` is true are enough for this server to join their leader. A joining server adds to a quorum and takes
-    /// nothing from any.
+    /// Whether the servers that satisfy `predicate` suffice for this server to join their leader. Joining can only enlarge a
+    /// quorum.
     pub(crate) fn may_join(&self, leader: NodeId, holds: impl Fn(NodeId) -> bool) -> bool {
         let leaders = self.others.get(&leader).into_iter().flatten();
         self.own().chain(leaders).any(|list| list.is_quorum(&holds))
@@ -249,7 +249,7 @@ mod tests {
         ServerLists::new(NodeId(me), of(present), earlier.iter().map(|ids| of(ids)).collect())
     }
 
-    /// A server with a history hears of another's lists.
+    /// Records a peer's lists on a server that has history.
     fn hear(lists: &mut ServerLists, server: u64, said: &[&[u64]]) {
         lists.hear(NodeId(server), &said.iter().map(|ids| of(ids)).collect::<Vec<_>>(), false);
     }
@@ -263,7 +263,7 @@ mod tests {
         let mut one = lists(1, &[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
         hear(&mut one, 2, &[&[1, 2, 3]]);
         hear(&mut one, 3, &[&[1, 2, 3]]);
-        assert!(!quorum(&one, &[1, 4, 5]), "2 and 3 may have a leader of their own");
+        assert!(!quorum(&one, &[1, 4, 5]), "2 and 3 could elect another leader");
         assert!(quorum(&one, &[1, 2, 4]));
         assert!(!quorum(&one, &[1, 2]));
         // The server still joins the leader of the old list.
@@ -275,11 +275,11 @@ mod tests {
         let mut one = lists(1, &[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
         assert_eq!(one.earlier().len(), 1);
         hear(&mut one, 4, &[&[1, 2, 3, 4, 5]]);
-        assert_eq!(one.earlier().len(), 1, "4 was not on it");
+        assert_eq!(one.earlier().len(), 1, "4 is not in the old list");
         one.let_go(NodeId(4));
         hear(&mut one, 2, &[&[1, 2, 3, 4, 5], &[1, 2, 3]]);
         one.let_go(NodeId(3));
-        assert_eq!(one.earlier().len(), 1, "3 leads by the old list: what it commits may be on no quorum of the new one");
+        assert_eq!(one.earlier().len(), 1, "leader 3 uses the old list, so its commits may lack a quorum of the new list");
         one.let_go(NodeId(4));
         assert!(one.earlier().is_empty());
         assert!(quorum(&one, &[1, 4, 5]));
@@ -297,10 +297,10 @@ mod tests {
 
     #[test]
     fn who_was_away_for_several_lists_goes_by_what_counts_for_the_others() {
-        // 2 and 3 went on to 2, 5 and then to 1, 2, 4; what they committed meanwhile may be nowhere else.
+        // Servers 2 and 3 moved to {2, 5} and then to {1, 2, 4}. Data committed in between may exist nowhere else.
         let mut one = lists(1, &[1, 2, 4], &[&[2, 3]]);
         hear(&mut one, 2, &[&[1, 2, 4], &[2, 5]]);
-        assert!(!quorum(&one, &[1, 2, 4]), "2 alone may not have let go of it");
+        assert!(!quorum(&one, &[1, 2, 4]), "2 alone is not enough to drop the list");
         hear(&mut one, 3, &[&[1, 2, 4], &[2, 5]]);
         assert!(!quorum(&one, &[1, 2, 4]) && quorum(&one, &[1, 2, 5]));
         assert_eq!(one.earlier(), [of(&[2, 5])]);
@@ -311,7 +311,7 @@ mod tests {
         let mut three = lists(3, &[2, 3], &[]);
         assert!(!three.may_lead(NodeId(4)));
         hear(&mut three, 4, &[&[2, 3], &[1, 2, 3, 4]]);
-        assert!(!three.may_lead(NodeId(4)), "it is no voter and speaks for itself");
+        assert!(!three.may_lead(NodeId(4)), "a non-voter cannot make itself eligible");
         hear(&mut three, 2, &[&[2, 3], &[1, 2, 3, 4]]);
         assert!(three.may_lead(NodeId(4)) && !three.is_voter(NodeId(4)));
     }
@@ -320,14 +320,14 @@ mod tests {
     fn a_leader_counts_its_followers_by_their_lists_too() {
         let mut three = lists(3, &[1, 2, 3], &[]);
         hear(&mut three, 1, &[&[1, 2, 3, 4, 5]]);
-        assert!(!quorum(&three, &[1, 3]), "2, 4 and 5 may have a leader of their own");
+        assert!(!quorum(&three, &[1, 3]), "2, 4 and 5 could elect another leader");
         assert!(quorum(&three, &[2, 3]));
         assert!(quorum(&three, &[1, 3, 4]));
         let reached = |acked: [u64; 6]| three.reached(|id| Position::new(1, acked[id.0 as usize]));
         assert_eq!(reached([0, 9, 0, 9, 0, 0]), Position::new(1, 0));
         assert_eq!(reached([0, 9, 0, 9, 0, 7]), Position::new(1, 7));
         assert_eq!(reached([0, 9, 8, 9, 0, 7]), Position::new(1, 8));
-        // It was restarted with the list that all others have.
+        // Server 1 restarts with the common list.
         hear(&mut three, 1, &[&[1, 2, 3]]);
         assert_eq!(reached_of(&three, [0, 9, 0, 9, 0, 0]), Position::new(1, 9));
     }
@@ -339,22 +339,22 @@ mod tests {
     #[test]
     fn what_a_follower_says_itself_holds_as_long_as_its_link() {
         let mut one = lists(1, &[1, 3, 5], &[]);
-        // From before its restart, or from a copy of it: 2, 3 and 5 may have a leader of their own.
+        // A report from before the restart of 5, or from a clone: 2, 3 and 5 could elect another leader.
         hear(&mut one, 5, &[&[1, 2, 3, 5]]);
         assert!(!quorum(&one, &[1, 5]));
         hear(&mut one, 5, &[&[1, 3, 5]]);
         one.hold(NodeId(5), false);
         hear(&mut one, 5, &[&[1, 2, 3, 5]]);
         one.release_lost(|id| id == NodeId(5), false);
-        assert!(quorum(&one, &[1, 5]), "a server does not change its list while it runs");
-        // It says so again.
+        assert!(quorum(&one, &[1, 5]), "lists stay pinned while the follower is connected");
+        // The follower repeats its report.
         hear(&mut one, 5, &[&[1, 3, 5]]);
         one.hold(NodeId(5), false);
         assert!(quorum(&one, &[1, 5]));
-        // It was restarted, and its new link has not come yet.
+        // The follower has restarted and not yet reconnected.
         hear(&mut one, 5, &[&[2, 3, 5]]);
         one.release_lost(|_| false, false);
-        assert!(!quorum(&one, &[1, 5]), "2 and 3 may have a leader of their own");
+        assert!(!quorum(&one, &[1, 5]), "2 and 3 could elect another leader");
     }
 
     #[test]
@@ -369,15 +369,15 @@ mod tests {
 
     #[test]
     fn a_new_server_does_not_help_to_overrule_what_others_may_have_committed() {
-        // 3 is being replaced by 4, which has nothing but the new list; 1 has it already, and 2 and 3 may go on without both.
+        // Server 4 replaces 3 and knows only the new list. Server 1 has switched too, but 2 and 3 can still commit without them.
         let mut four = lists(4, &[1, 2, 4], &[]);
         hear(&mut four, 1, &[&[1, 2, 4], &[1, 2, 3]]);
         assert!(!quorum(&four, &[1, 4]) && quorum(&four, &[1, 2, 4]));
-        // Before it has any history it goes by the old list itself, and so can follow 3.
+        // A server without history adopts the old list, so it can follow 3.
         let mut blank = lists(4, &[1, 2, 4], &[]);
         blank.hear(NodeId(1), &[of(&[1, 2, 4]), of(&[1, 2, 3])], true);
         assert!(blank.is_voter(NodeId(3)) && blank.may_join(NodeId(3), |id| [1, 3].contains(&id.0)));
-        // Whom nobody knows teaches it nothing.
+        // Lists from an unknown server are not adopted.
         blank.hear(NodeId(9), &[of(&[8, 9])], true);
         assert_eq!(blank.earlier().len(), 1);
     }

@@ -1,17 +1,17 @@
-//! A follower that serves observers in its leader's place (`ObserverMaster`, ZOOKEEPER-3140).
+//! A follower that serves observers on behalf of the leader (`ObserverMaster`, ZOOKEEPER-3140).
 //!
 //! ```text
 //!   observer                          follower                          leader
-//!      │ ── OBSERVERINFO … ACK ─────────▶ │                                │  as with a leader, of what is committed
+//!      │ ── OBSERVERINFO … ACK ─────────▶ │                                │  normal sync, committed entries only
 //!      │ ◀──────────────────────── INFORM │ ◀───────────────────── COMMIT ─│
-//!      │ ── REQUEST, REVALIDATE ────────▶ │ ─────────────────────────────▶ │  as the follower's own
-//!      │ ◀────────────── SYNC, REVALIDATE │ ◀──────────────────────────────│  to the observer that asked
+//!      │ ── REQUEST, REVALIDATE ────────▶ │ ─────────────────────────────▶ │  sent as the follower's requests
+//!      │ ◀────────────── SYNC, REVALIDATE │ ◀──────────────────────────────│  routed to the requesting observer
 //!      │ ◀────────────────────────── PING │ ◀─────────────────────── PING ─│
 //!      │ ── PING(sessions) ─────────────▶ │ ── PING(sessions) ───────────▶ │
 //! ```
 //!
-//! The leader knows nothing of these observers, so nothing that they say can count for a quorum. They are a part of [`Following`]: they go when
-//! the follower leaves its leader. Their pings are the leader's, passed on, so there is no timer here.
+//! These observers are invisible to the leader and never count toward a quorum. Their state is part of [`Following`], so they are
+//! dropped when the follower leaves its leader. Pings are relayed from the leader, so this module needs no timer.
 
 use crate::broadcast::packet_to;
 use crate::follow::Following;
@@ -26,11 +26,11 @@ use consensus::{NodeId, Position, SessionNote, SmallMap};
 #[derive(Clone, Default, Debug)]
 pub(crate) struct ObserverMaster {
     pub(crate) observers: SmallMap<NodeId, Learner>,
-    /// The sessions that the leader was asked about, in order, each with the observer that asked. `None`: for a client of this server.
+    /// Pending REVALIDATE requests in send order: the session, and the requesting observer or `None` for a local client.
     revalidations: VecDeque<(i64, Option<ObserverConnectionId>)>,
 }
 
-/// One connection of an observer. The observer no longer waits for answers to requests of an earlier connection.
+/// Identifies one connection of an observer, so that replies for an earlier connection can be discarded.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ObserverConnectionId {
     id: NodeId,
@@ -45,13 +45,13 @@ pub(crate) enum SyncRequester {
 }
 
 impl ObserverMaster {
-    /// The leader is asked whether a session lives.
+    /// Records a REVALIDATE request sent to the leader.
     pub(crate) fn ask(&mut self, session: i64, asker: Option<ObserverConnectionId>) {
         self.revalidations.push_back((session, asker));
     }
 
-    /// The observer that the leader's word on a session is for, if it is for one (`ObserverMaster.revalidateLearnerSession`). The leader answers in
-    /// order: what was asked before and has no answer gets none.
+    /// Returns the observer, if any, that awaits the reply for `session` (`ObserverMaster.revalidateLearnerSession`). The leader
+    /// replies in order, so older pending requests are discarded.
     pub(crate) fn answered(&mut self, session: i64) -> Option<ObserverConnectionId> {
         let at = self.revalidations.iter().position(|&(asked, _)| asked == session)?;
         self.revalidations.drain(..=at).next_back()?.1
@@ -59,19 +59,21 @@ impl ObserverMaster {
 }
 
 impl Zab {
-    /// Whether observers may come to this server now: it is a follower that serves, and [`ObserverConfig::masters`](crate::Observing) is set. For as
-    /// long its driver listens for them (`Follower.followLeader`), and reports their links as quorum links.
+    /// Whether this server accepts observers: it is a serving follower and
+    /// [`ObserverConfig::masters`](crate::ObserverConfig::masters) is set. While this is true, the driver must listen for
+    /// observers (`Follower.followLeader`) and report their connections as quorum links.
     pub fn is_observer_master(&self) -> bool {
         self.observing.masters && self.takes_part && matches!(self.is, RoleState::Following(_)) && self.is_serving()
     }
 
-    /// What this follower knows of each observer that it serves, in order of id. A leader's observers are among its [`learners`](Zab::learners).
+    /// The status of this follower's observers, in id order. A leader lists its observers in [`learners`](Zab::learners).
     pub fn observers(&self) -> impl Iterator<Item = (NodeId, LearnerStatus)> + '_ {
         let following = if let RoleState::Following(following) = &self.is { Some(following) } else { None };
         following.into_iter().flat_map(|following| &following.hosted.observers).map(|(&id, observer)| (id, observer.status()))
     }
 
-    /// An observer's first word. The epoch is established, so nobody is waited for (`ObserverMaster.getEpochToPropose`).
+    /// Handles OBSERVERINFO. The epoch is already established, so there is no quorum to wait for
+    /// (`ObserverMaster.getEpochToPropose`).
     pub(crate) fn on_observer_info(&mut self, from: NodeId, accepted: u64, config_version: u64) {
         self.early.remove(&from);
         // `LearnerHandler.run`: "Follower is ahead of the leader".
@@ -83,7 +85,7 @@ impl Zab {
         if accepted > epoch {
             return self.dismiss(
                 from,
-                DropLearnerReason::Nonsense { what: "it has accepted a later epoch than this server follows in" },
+                DropLearnerReason::Nonsense { what: "observer has accepted a later epoch than this server" },
             );
         }
         self.connections += 1;
@@ -109,14 +111,15 @@ impl Zab {
                 observer.acked_bytes = self.history.bytes_upto(self.committed);
                 self.send(from, Packet::UpToDate);
             }
-            // It acknowledges UPTODATE as well. No ACK goes any further (`ObserverMaster.processAck`).
+            // Ignore the ACK of UPTODATE. ACKs are never forwarded (`ObserverMaster.processAck`).
             (Stage::Serving, Packet::Ack { position }) if position.index == 0 => {}
             (Stage::Serving, Packet::Ping { last, touched }) => {
                 if last > observer.acked && last <= self.committed {
                     observer.acked = last;
                     observer.acked_bytes = self.history.bytes_upto(last);
                 }
-                // At once: a leader that stood still waits for signs of life only until its second ping (`is_sure`). Java keeps them for that one.
+                // Forward immediately: after a pause, the leader waits for keep-alives only until its second ping (`is_sure`).
+                // Java buffers them until that ping.
                 if !touched.is_empty() {
                     self.send(leader, Packet::Ping { last: self.history.last(), touched });
                 }
@@ -130,12 +133,12 @@ impl Zab {
                 following.hosted.ask(session, Some(guest));
                 self.send(leader, Packet::Revalidate(note));
             }
-            _ => self.dismiss(from, DropLearnerReason::Nonsense { what: "a packet that no observer sends at that point" }),
+            _ => self.dismiss(from, DropLearnerReason::Nonsense { what: "unexpected packet from an observer" }),
         }
     }
 
-    /// Begins to bring observers up to date. One that comes from a faster follower may have more of this epoch than is committed here: it waits
-    /// until that is. (Java tells it to cut its log, and so to take back what its clients have seen.)
+    /// Starts to synchronize waiting observers. An observer that switched from a faster master waits until the local commit
+    /// position catches up. (Java sends TRUNC, which rolls back data that clients have seen.)
     fn sync_observers(&mut self) {
         let RoleState::Following(following) = &self.is else { return };
         let is_ahead = |last: Position| last.epoch == following.epoch && last.index > 0 && last > self.committed;
@@ -146,7 +149,7 @@ impl Zab {
         }
     }
 
-    /// What follows `after` is committed now: observers get it (`ObserverMaster.proposalCommitted`).
+    /// Sends observers the newly committed entries that follow `after` (`ObserverMaster.proposalCommitted`).
     pub(crate) fn inform_observers(&mut self, after: Position) {
         let RoleState::Following(following) = &self.is else { return };
         let observers = &following.hosted.observers;
@@ -163,14 +166,14 @@ impl Zab {
         self.dismiss_observers();
     }
 
-    /// Forwards the leader's answer, if the observer that asked still has the same connection.
+    /// Forwards the leader's reply, unless the requesting connection has closed.
     pub(crate) fn answer_observer(&mut self, guest: ObserverConnectionId, packet: Packet) {
         if self.is.learner(guest.id).is_some_and(|observer| observer.connection == guest.connection) {
             self.send(guest.id, packet);
         }
     }
 
-    /// The leader lives, and observers are to hear so.
+    /// Relays the leader's ping.
     pub(crate) fn ping_observers(&mut self) {
         self.dismiss_observers();
         let RoleState::Following(Following { hosted, .. }) = &self.is else { return };
@@ -179,7 +182,7 @@ impl Zab {
         }
     }
 
-    /// Lets go of observers that are silent, that leave too much unconfirmed, or that this follower does not catch up with.
+    /// Drops observers that time out, lag too far, or stay ahead of this follower.
     fn dismiss_observers(&mut self) {
         let RoleState::Following(following) = &self.is else { return };
         let sent = self.history.bytes_upto(self.committed);
@@ -200,7 +203,7 @@ impl Zab {
         }
     }
 
-    /// This server follows no more: its observers have to look elsewhere (`ObserverMaster.stop`).
+    /// Disconnects all observers when this server stops following (`ObserverMaster.stop`).
     pub(crate) fn release_observers(&mut self) {
         let RoleState::Following(following) = &mut self.is else { return };
         for id in core::mem::take(&mut following.hosted).observers.into_keys() {

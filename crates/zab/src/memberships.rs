@@ -1,15 +1,15 @@
-//! ZooKeeper's dynamic reconfiguration: the log itself changes the list of servers (`reconfig`; Shraer, Reed, Malkhi and Junqueira, "Dynamic
+//! Dynamic reconfiguration: membership changes through the log (`reconfig`; Shraer, Reed, Malkhi and Junqueira, "Dynamic
 //! Reconfiguration of Primary/Backup Clusters", 2012).
 //!
 //! ```text
-//!   PROPOSAL of a change      pending: from here on both the list in force and the new one must have a quorum
-//!   its COMMIT                in force: only the new one counts. If its leader is no voter there, it names the next one
-//!                             (COMMITANDACTIVATE), and everybody goes there without an election
+//!   PROPOSAL of a reconfig    pending: quorums of both the active and the new membership are required
+//!   COMMIT of the reconfig    active: only the new membership applies. A leader that is no longer a voter designates
+//!                             a successor (COMMITANDACTIVATE), which all servers follow without an election
 //! ```
 //!
-//! The next leader finds a pending change in its log, or heard of it with an earlier NEWLEADER. It needs both quorums to begin its epoch, which puts
-//! the change into force (`Leader.startZkServer`). A server whose log lacks the change goes by the old list alone, and leads nobody: any quorum of
-//! the old list has a server with the change, whose log is fresher.
+//! A new leader learns of a pending reconfig from its log or from an earlier NEWLEADER. It needs both quorums to establish its
+//! epoch, which activates the reconfig (`Leader.startZkServer`). A server whose log lacks the reconfig uses only the old
+//! membership, but cannot become leader: every old quorum contains a server that has the reconfig and thus a newer log.
 
 use crate::role::RoleState;
 use crate::{Decision, EPOCH_LEAP_MAX, LeaveReason, Message, Packet, Vote, Zab};
@@ -20,35 +20,35 @@ use consensus::{Configuration, Entry, NodeId, Position, SmallMap};
 /// The members of the ensemble from a given transaction on.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
-    /// The transaction that made it so. (epoch, 0): the first leader of a list from zoo.cfg numbered it. [`Position::ZERO`]: a list from zoo.cfg
-    /// that nobody has numbered yet.
+    /// The position of the reconfig transaction. A membership from zoo.cfg has [`Position::ZERO`] until the first leader assigns
+    /// it (epoch, 0).
     pub version: Position,
-    /// Who votes, and who does not.
+    /// Voters and observers.
     pub configuration: Configuration,
-    /// Whatever else the driver wants to know with it, such as addresses.
+    /// Opaque driver data, such as addresses.
     pub text: Bytes,
 }
 
-/// Lets the log change the list of servers ([`Config::reconfiguration`](crate::Config)).
+/// Settings for dynamic reconfiguration ([`Config::reconfiguration`](crate::Config)).
 #[derive(Clone, Debug)]
 pub struct ReconfigSetup {
     /// Returns the new membership if this transaction changes it. Its `version` must be the transaction's position, and it must have a voter.
     pub read: fn(&Entry) -> Option<Membership>,
-    /// The membership in force.
+    /// The active membership.
     pub present: Membership,
-    /// Later memberships that may not be committed yet, in order of their versions. What is in the log after `present` must be either here or in
+    /// Later, possibly uncommitted memberships, in version order. Every reconfig logged after `present` must be here or in
     /// `Recovered::tail`.
     pub pending: Vec<Membership>,
 }
 
-/// Extra data that goes with a message if dynamic reconfiguration is on. ([`Message`] has no room for it.)
+/// Reconfiguration metadata that accompanies a [`Message`], which has no field for it.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct ReconfigInfo {
-    /// With a notification: the sender's membership. With NEWLEADER: the latest that the leader wants in force.
+    /// For a notification, the sender's membership. For NEWLEADER, the membership that the leader will activate.
     pub membership: Option<Membership>,
-    /// With a notification: the lists that are pending for the sender. A receiver that does not know them yet can then vote for their servers, too.
+    /// For a notification, the sender's pending configurations, which let the receiver vote for their members.
     pub pending: Vec<Configuration>,
-    /// With the COMMIT or INFORM of a change: who leads from now on.
+    /// For the COMMIT or INFORM of a reconfig, the designated leader.
     pub successor: Option<NodeId>,
 }
 
@@ -58,31 +58,32 @@ pub(crate) struct Memberships {
     read: fn(&Entry) -> Option<Membership>,
     present: Membership,
     pending: Vec<PendingReconfig>,
-    /// What came with the message that is next.
+    /// Metadata of the next incoming message.
     heard: ReconfigInfo,
-    /// The version that came with its leader's NEWLEADER.
+    /// The version announced in NEWLEADER.
     announced: Position,
-    /// What is pending for others who look for a leader and vote by a list that counts here.
+    /// Pending configurations that other voters reported during the election.
     others: SmallMap<NodeId, Vec<Configuration>>,
-    /// Whom this server named with the last change that it committed, or passed on to observers.
+    /// The last reconfig that this server committed or relayed to observers, and its designated leader.
     named: Option<(Position, NodeId)>,
 }
 
 #[derive(Clone, Debug)]
 struct PendingReconfig {
     membership: Membership,
-    /// Its transaction is known to be in the log, and it stands or falls with that. Otherwise it stands or falls with a leader that announces it.
+    /// Whether the transaction is known to be in the log, which then decides the outcome. Otherwise the reconfig takes effect
+    /// only if a leader announces it.
     is_logged: bool,
 }
 
 impl Memberships {
-    /// What a server begins with whose log ends at `last`, and whose currentEpoch is `current`.
+    /// Restores the state of a server whose log ends at `last` and whose currentEpoch is `current`.
     pub(crate) fn new(reconfiguration: &ReconfigSetup, current: u64, last: Position, tail: &[Entry]) -> Memberships {
         let ReconfigSetup { read, present, pending } = reconfiguration.clone();
         let (heard, announced) = (ReconfigInfo::default(), Position::ZERO);
         let mut memberships =
             Memberships { read, present, pending: Vec::new(), heard, announced, others: SmallMap::new(), named: None };
-        // Kept before its transaction was logged, and that is lost: then nobody was told that it is here.
+        // A membership that was persisted without its transaction was never acknowledged, so it can be dropped.
         let is_lost = |version: Position| version.index > 0 && version.epoch == current && version > last;
         for membership in pending.into_iter().filter(|pending| !is_lost(pending.version)) {
             memberships.add(membership, false);
@@ -93,7 +94,7 @@ impl Memberships {
         memberships
     }
 
-    /// The list of servers may be changed by this transaction. True if it is.
+    /// Records `entry` if it is a reconfig. Returns whether a membership was added.
     fn note(&mut self, entry: &Entry) -> bool {
         let changed = (self.read)(entry).filter(|new| !new.configuration.voters.is_empty());
         changed.is_some_and(|membership| self.add(membership, true))
@@ -115,22 +116,22 @@ impl Memberships {
         }
     }
 
-    /// The latest that this server knows of.
+    /// The newest known membership.
     fn latest(&self) -> &Membership {
         self.pending.last().map_or(&self.present, |pending| &pending.membership)
     }
 
-    /// The next change that is to be committed.
+    /// The position of the next reconfig to commit.
     pub(crate) fn next_change(&self) -> Option<Position> {
         self.pending.iter().find(|pending| pending.is_logged).map(|pending| pending.membership.version)
     }
 }
 
 impl Zab {
-    /// The memberships that count for this server: the one in force, then those that may not be committed yet. Empty unless the log may change
-    /// the list ([`Config::reconfiguration`](crate::Config)).
+    /// The active membership, followed by the pending ones. Empty unless dynamic reconfiguration is enabled
+    /// ([`Config::reconfiguration`](crate::Config)).
     ///
-    /// The driver keeps them on disk. Whenever they have changed, that must be done before it carries out what the step asked for.
+    /// If a step changes them, the driver must persist them before it executes the step's outputs.
     pub fn memberships(&self) -> impl Iterator<Item = &Membership> + Clone {
         self.memberships.iter().flat_map(|memberships| {
             let pending = memberships.pending.iter().map(|pending| &pending.membership);
@@ -138,7 +139,7 @@ impl Zab {
         })
     }
 
-    /// What the driver sends along with `message`, which this server has just asked it to send. Nothing unless the log may change the list.
+    /// The metadata to send with `message`, which this server has just emitted. Empty unless dynamic reconfiguration is enabled.
     pub fn beside(&self, message: &Message) -> ReconfigInfo {
         let Some(memberships) = &self.memberships else { return ReconfigInfo::default() };
         let named = |at: Position| memberships.named.filter(|(change, _)| *change == at).map(|(_, successor)| successor);
@@ -147,7 +148,8 @@ impl Zab {
                 let pending = memberships.pending.iter().map(|pending| pending.membership.configuration.clone());
                 ReconfigInfo { membership: Some(memberships.present.clone()), pending: pending.collect(), successor: None }
             }
-            // Of a leader that has its epoch, a Java learner would take a pending one for committed (`Learner.syncWithLeader`, UPTODATE).
+            // Once the epoch is established, a Java learner would mistake a pending membership for a committed one
+            // (`Learner.syncWithLeader`, UPTODATE).
             Message::Packet(Packet::NewLeader { .. }) => {
                 let leads = self.established().is_some() || self.is_observer_master();
                 let membership = if leads { &memberships.present } else { memberships.latest() };
@@ -163,35 +165,35 @@ impl Zab {
         }
     }
 
-    /// Tells this server what came along with the message that it is given next.
+    /// Supplies the metadata of an incoming message. Call it just before the step that delivers the message.
     pub fn hear_beside(&mut self, beside: ReconfigInfo) {
         if let Some(memberships) = &mut self.memberships {
             memberships.heard = beside;
         }
     }
 
-    /// Forgets what came with a message that did not want it.
+    /// Discards metadata that the message handler did not consume.
     pub(crate) fn forget_beside(&mut self) {
         if let Some(memberships) = &mut self.memberships {
             memberships.heard = ReconfigInfo::default();
         }
     }
 
-    /// The log goes on with this entry.
+    /// Updates the pending memberships for an appended entry.
     pub(crate) fn note_change(&mut self, entry: &Entry) {
         if self.memberships.as_mut().is_some_and(|memberships| memberships.note(entry)) {
             self.count_by_memberships();
         }
     }
 
-    /// The log is cut after `to`: what is cut was never committed.
+    /// Discards the reconfigs logged after `to`. Truncated entries were never committed.
     pub(crate) fn forget_changes(&mut self, to: Position) {
         let Some(memberships) = &mut self.memberships else { return };
         memberships.pending.retain(|pending| !pending.is_logged || pending.membership.version <= to);
         self.count_by_memberships();
     }
 
-    /// What was to follow a snapshot is given up with it, and never comes to the log.
+    /// Marks reconfigs as unlogged if they were buffered behind an abandoned snapshot.
     pub(crate) fn doubt_unlogged(&mut self) {
         let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.is) else { return };
         let is_given_up = |version: Position| following.pending.iter().any(|entry| entry.position == version);
@@ -200,18 +202,19 @@ impl Zab {
         }
     }
 
-    /// A snapshot took the log's place. Only its leader knows which changes it holds.
+    /// Called after a snapshot install: only the leader knows which reconfigs the snapshot contains.
     pub(crate) fn doubt_changes(&mut self) {
         for pending in self.memberships.iter_mut().flat_map(|memberships| &mut memberships.pending) {
             pending.is_logged = false;
         }
     }
 
-    /// Whose word counts from now on.
+    /// Recomputes the quorum configuration from the active and pending memberships.
     pub(crate) fn count_by_memberships(&mut self) {
         let Some(memberships) = &self.memberships else { return };
-        // After a restore the membership is newer than the log, and a reconfig with a lower zxid than its version would be ignored
-        // (`QuorumPeer.setQuorumVerifier`). So a new epoch must exceed the version's, unless learners would reject that leap.
+        // After a restore the membership is newer than the log, and a reconfig with a zxid below its version would be ignored
+        // (`QuorumPeer.setQuorumVerifier`). So the next epoch must exceed the version's epoch, unless learners would reject the
+        // jump.
         let epoch = memberships.latest().version.epoch;
         if epoch < self.accepted + EPOCH_LEAP_MAX / 2 {
             self.epoch_floor = self.epoch_floor.max(epoch);
@@ -224,7 +227,7 @@ impl Zab {
         self.lists.replace(present, pending.map(|pending| pending.membership.configuration.clone()).collect());
     }
 
-    /// The log is committed up to here, and so are its changes. True if there is one that was not in force.
+    /// Activates the latest reconfig committed up to `upto`. Returns whether the membership changed.
     pub(crate) fn put_into_force(&mut self, upto: Position) -> bool {
         let Some(memberships) = &self.memberships else { return false };
         let is_committed = |pending: &&PendingReconfig| pending.is_logged && pending.membership.version <= upto;
@@ -232,7 +235,7 @@ impl Zab {
         committed.map(|membership| self.adopt(membership)).is_some()
     }
 
-    /// This leader has its epoch: what it found pending is in force (`Leader.startZkServer`).
+    /// Activates the latest pending membership once the leader is established (`Leader.startZkServer`).
     pub(crate) fn lead_by_latest(&mut self) {
         let Some(memberships) = &self.memberships else { return };
         let latest = memberships.latest().clone();
@@ -241,8 +244,9 @@ impl Zab {
         }
     }
 
-    /// UPTODATE: what the leader announced is in force (`Learner.syncWithLeader`), unless it was proposed in this very epoch and is not committed:
-    /// then its COMMIT says so. What earlier leaders announced, and this one does not know of, no quorum has heard of.
+    /// On UPTODATE, activates the membership announced in NEWLEADER (`Learner.syncWithLeader`), unless it was proposed in this
+    /// epoch and still awaits its COMMIT. Discards announcements of earlier leaders that the current leader does not know, since
+    /// they never reached a quorum.
     pub(crate) fn follow_by_announced(&mut self, epoch: u64) {
         let Some(memberships) = &mut self.memberships else { return };
         let (beginning, committed) = (Position::new(epoch, 0), self.committed);
@@ -268,8 +272,8 @@ impl Zab {
         self.explain(Decision::Reconfigured { version, voters });
     }
 
-    /// The epoch of a leader has its number. A list from zoo.cfg gets its version from the first leader, so that it beats the lists with which
-    /// newcomers are started (ZOOKEEPER-1783, `Leader.lead`).
+    /// Assigns the first leader's epoch as the version of a membership from zoo.cfg, so that it takes precedence over the initial
+    /// configuration of joining servers (ZOOKEEPER-1783, `Leader.lead`).
     pub(crate) fn number_first_membership(&mut self, epoch: u64) {
         let Some(memberships) = &mut self.memberships else { return };
         if memberships.latest().version == Position::ZERO {
@@ -279,7 +283,7 @@ impl Zab {
         }
     }
 
-    /// NEWLEADER names the latest membership that its leader wants in force.
+    /// Records the membership announced in NEWLEADER.
     pub(crate) fn hear_of_leaders_membership(&mut self) {
         let Some(memberships) = &mut self.memberships else { return };
         memberships.announced = Position::ZERO;
@@ -290,7 +294,7 @@ impl Zab {
         }
     }
 
-    /// What came with a notification. True if this server has to begin its election anew.
+    /// Processes the metadata of a notification. Returns whether the election restarted.
     pub(crate) fn learn_membership(&mut self, from: NodeId) -> bool {
         let begins_anew = self.take_over_membership();
         let Some(memberships) = &mut self.memberships else { return false };
@@ -301,8 +305,8 @@ impl Zab {
         begins_anew
     }
 
-    /// A server that looks for a leader takes over a later membership from any peer where it is in force (`FastLeaderElection`, `WorkerReceiver`).
-    /// True if it has to begin anew.
+    /// While LOOKING, adopts a newer active membership from any peer (`FastLeaderElection`, `WorkerReceiver`). Returns whether
+    /// the election restarted.
     fn take_over_membership(&mut self) -> bool {
         let Some(memberships) = &mut self.memberships else { return false };
         let Some(membership) = memberships.heard.membership.take() else { return false };
@@ -318,16 +322,16 @@ impl Zab {
         differs
     }
 
-    /// Whether a server may be voted for. This includes a server that is a voter only in a list that is pending at another voter. It may have data
-    /// that no other server has, and then all must vote for it.
+    /// Whether a server is eligible as leader. This includes a voter known only from another voter's pending configuration: it
+    /// may have data that no other server has, and must then win the election.
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
         let others = self.memberships.iter().flat_map(|memberships| &memberships.others);
-        // Lists may have changed since they said it.
+        // The voter set may have changed since these reports.
         let mut pending = others.filter(|&(&other, _)| self.lists.is_voter(other)).flat_map(|(_, lists)| lists);
         self.lists.may_lead(id) || pending.any(|list| list.weight(id) > 0)
     }
 
-    /// Of two with the same data the one is better that votes by the list in force: Java's servers vote for no other
+    /// Compares votes. For equal data, prefers a voter of the active membership, because Java votes only for those
     /// (`totalOrderPredicate`).
     pub(crate) fn is_better_by_list(&self, new: Vote, current: Vote) -> bool {
         let votes = |vote: Vote| u64::try_from(vote.leader).is_ok_and(|id| self.config.configuration.weight(NodeId(id)) > 0);
@@ -335,14 +339,15 @@ impl Zab {
         rank(new) > rank(current)
     }
 
-    /// Whether this server is to follow its leader's log entry by entry: also if it is on no list, so that it can be made a voter.
+    /// Whether this server connects as a follower rather than an observer. An unlisted server does, so that a reconfig can make
+    /// it a voter.
     pub(crate) fn takes_part(&self) -> bool {
         let is_observer = |memberships: &Memberships| memberships.present.configuration.learners.contains(&self.config.id);
         self.lists.is_voter(self.id()) || self.memberships.as_ref().is_some_and(|memberships| !is_observer(memberships))
     }
 
-    /// Who leads once the change at `position` is committed: this server if it votes by the new list, or else the voter that has acknowledged most
-    /// (`Leader.getDesignatedLeader`).
+    /// Chooses the leader after the reconfig at `position`: this server if it remains a voter, otherwise the voter with the
+    /// highest ACK (`Leader.getDesignatedLeader`).
     pub(crate) fn name_successor(&mut self, position: Position) -> NodeId {
         let me = self.id();
         let Some(memberships) = &mut self.memberships else { return me };
@@ -364,7 +369,7 @@ impl Zab {
         successor
     }
 
-    /// If this follower has just passed a change on to its observers, they are to hear who leads from now on (`ObserverMaster.informAndActivate`).
+    /// Records the designated leader for a reconfig that was just relayed to observers (`ObserverMaster.informAndActivate`).
     pub(crate) fn repeat_successor(&mut self) {
         let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.is) else { return };
         if let Some(change) = memberships.next_change().filter(|&change| change <= self.committed) {
@@ -372,13 +377,13 @@ impl Zab {
         }
     }
 
-    /// Whether the leader has just named another one.
+    /// Whether the current message designates a different leader.
     pub(crate) fn is_handed_on(&self) -> bool {
         let successor = self.memberships.as_ref().and_then(|memberships| memberships.heard.successor);
         matches!((&self.is, successor), (RoleState::Following(following), Some(next)) if next != following.elected)
     }
 
-    /// A change is in force. This server may have another part from now on, or another leader.
+    /// Reconnects if a reconfig changed the leader or this server's learner type.
     pub(crate) fn take_new_place(&mut self) {
         let successor = self.memberships.as_mut().and_then(|memberships| memberships.heard.successor.take());
         let RoleState::Following(following) = &self.is else { return };
@@ -389,20 +394,20 @@ impl Zab {
         } else if self.takes_part() != self.takes_part {
             self.part(LeaveReason::OtherPart);
         } else {
-            // It may have become a voter, or be none any more.
+            // The voter status may still have changed.
             return self.settle_part();
         }
         self.go_to(next);
     }
 
-    /// A leader that is none by the new list goes once everybody has left it, or after a tick, and follows the next one.
+    /// Makes a removed leader step down and follow its successor, once all learners have disconnected or a tick has passed.
     pub(crate) fn retire(&mut self) {
         let RoleState::Leading(leading) = &mut self.is else { return };
         let Some(successor) = leading.successor else { return };
         if !leading.learners.is_empty() && leading.retires_at > self.now {
             return;
         }
-        // Its client wants to hear that the change is done.
+        // Apply the reconfig first, so that the client gets its reply.
         if self.applied < self.committed {
             leading.retires_at = self.now + self.config.tick;
             return;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Entry, LinkKind, Position, SessionNote};
 
-/// A message. Two servers have two links, and each kind of message has its own.
+/// A peer message. Each variant uses a separate connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Message {
     /// Over the election port (3888).
@@ -27,7 +27,7 @@ impl Message {
 /// A server's vote in the election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Notification {
-    /// What the sender does.
+    /// The sender's state.
     pub state: State,
     /// The sender's vote.
     pub vote: Vote,
@@ -38,19 +38,19 @@ pub struct Notification {
 /// The state of a server, as its notifications report it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum State {
-    /// It looks for a leader.
+    /// Electing a leader.
     Looking,
-    /// It follows a leader, and votes.
+    /// Following a leader as a voter.
     Following,
-    /// It leads.
+    /// Acting as the leader.
     Leading,
-    /// It follows a leader as an observer, without a vote.
+    /// Following a leader as a non-voting observer.
     Observing,
 }
 
-/// A message between a leader and its learner. ZooKeeper's name is in capitals.
+/// A message between a leader and a learner. ZooKeeper's packet types are given in capitals.
 ///
-/// The link delivers packets in order. When it is lost, everything on its way is lost with it.
+/// Packets are delivered in order. A disconnect loses all packets in flight.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Packet {
     /// A learner's first packet: FOLLOWERINFO, OBSERVERINFO.
@@ -62,7 +62,7 @@ pub enum Packet {
         /// The version of the learner's configuration.
         config_version: u64,
     },
-    /// The leader tells its new epoch: LEADERINFO.
+    /// Announces the new epoch: LEADERINFO.
     LeaderInfo {
         /// The epoch.
         epoch: u64,
@@ -79,14 +79,14 @@ pub enum Packet {
         /// The leader's last committed transaction.
         upto: Position,
     },
-    /// The learner cuts the end of its log. The next proposals continue what is left: TRUNC.
+    /// The learner must truncate its log before appending the next proposals: TRUNC.
     Truncate {
         /// The last transaction to keep.
         to: Position,
     },
-    /// A snapshot takes the place of the learner's data. The next proposals continue it: SNAP. This packet comes with
-    /// `Output::SendSnapshot`, and the driver sends the snapshot's bytes after it. The learner's driver hands it over with
-    /// `Input::SnapshotArrived`, once all bytes are there.
+    /// A snapshot replaces the learner's data, and the next proposals follow it: SNAP. Emitted with `Output::SendSnapshot`; the
+    /// driver sends the snapshot data after the packet. The receiving driver reports `Input::SnapshotArrived` when the transfer
+    /// is complete.
     Snapshot {
         /// The last transaction that the snapshot covers.
         position: Position,
@@ -98,7 +98,7 @@ pub enum Packet {
     },
     /// A quorum holds the leader's history, so the learner may serve clients: UPTODATE.
     UpToDate,
-    /// The learner's log holds everything up to a transaction, on disk: ACK. The position (epoch, 0) acknowledges NEWLEADER, and UPTODATE.
+    /// The learner's log is durable up to a transaction: ACK. The position (epoch, 0) acknowledges NEWLEADER and UPTODATE.
     Ack {
         /// The last transaction that is synced.
         position: Position,
@@ -119,25 +119,25 @@ pub enum Packet {
         /// The transaction.
         entry: Entry,
     },
-    /// A sign of life from the leader, and the learner's answer: PING.
+    /// The leader's heartbeat, or the learner's reply: PING.
     Ping {
-        /// The leader's last proposal, or a value above its epoch if it confirms its leadership for a sync. The answer repeats it.
+        /// The leader's last proposal, or a value above its epoch in a leadership probe for a sync. The reply echoes it.
         last: Position,
-        /// In the answer: the sessions that the learner has heard from since its last answer, with their time-outs in milliseconds.
+        /// In a reply, the sessions touched since the previous reply, with their timeouts in milliseconds.
         touched: Vec<(i64, i32)>,
     },
-    /// The learner asks whether a client's session is still alive, or the leader answers: REVALIDATE. It never carries `SessionNote::Touched`.
+    /// A session validation request or its reply: REVALIDATE. Never carries `SessionNote::Touched`.
     Revalidate(SessionNote),
     /// A client's write, for the leader to propose: REQUEST. The bytes are those of `Input::Tell`.
     Request(Bytes),
-    /// The learner asks to be told when everything that is proposed by now is committed: REQUEST of type sync.
+    /// Requests a SYNC once all current proposals are committed: REQUEST of type sync.
     SyncRequest,
-    /// Answers `SyncRequest`, in the order of the requests: SYNC.
+    /// The reply to `SyncRequest`, in request order: SYNC.
     Sync,
-    /// A change of the configuration is committed: COMMITANDACTIVATE. Without [`Config::reconfiguration`](crate::Config) a server leaves a
-    /// leader that says so.
+    /// Commits a reconfig: COMMITANDACTIVATE. A server without [`Config::reconfiguration`](crate::Config) disconnects on
+    /// receiving it.
     Activate {
-        /// The change's transaction.
+        /// The reconfig transaction.
         position: Position,
     },
 }

@@ -1,30 +1,30 @@
-//! Known bugs that can be switched on one at a time, to prove that the checks find them.
+//! Injectable bugs for mutation testing of the checkers.
 
 use crate::Config;
 
 /// A known bug. Each changes one line, where its rule is implemented.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "only the prover makes mistakes"))]
+#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "exported only with the `mutants` feature"))]
 pub enum Mutant {
-    /// The larger id wins, even if the other server has newer data, in the election and in discovery (against `totalOrderPredicate` and
+    /// The larger id wins over newer data, in both election and discovery (violates `totalOrderPredicate` and
     /// `Leader.waitForEpochAck`).
     VoteComparesIdBeforeZxid,
-    /// currentEpoch is written when the leader announces it, before its history is (ZOOKEEPER-4643, ZOOKEEPER-4785).
+    /// currentEpoch is persisted on LEADERINFO, before the leader's history (ZOOKEEPER-4643, ZOOKEEPER-4785).
     CurrentEpochBeforeHistory,
     /// NEWLEADER is acknowledged before the transactions before it are durable (ZOOKEEPER-3911, ZOOKEEPER-4646).
     NewLeaderAckedBeforeSync,
-    /// A learner that has transactions that the leader lacks is not told to cut them.
+    /// The leader sends DIFF instead of TRUNC to a learner with extra transactions.
     DiffWhereTruncWasDue,
-    /// Votes are counted by the present list of servers alone, as Java's servers do.
+    /// Quorums use only the current server list, as in Java.
     OnlyOneListCounts,
-    /// While a change of the servers is pending, votes and acknowledgements are counted by the old list alone.
+    /// Quorums use only the old membership while a reconfig is pending.
     PendingListDoesNotCount,
-    /// A server that stood still takes that for the others' silence.
+    /// A local process pause is treated as a peer timeout.
     BlamesOthersForAbsence,
 }
 
 impl Config {
-    /// Whether this mistake is to be made. Never, in a build without the feature `mutants`.
+    /// Whether `mutant` is enabled. Always false without the `mutants` feature.
     pub(crate) fn is_bent(&self, mutant: Mutant) -> bool {
         #[cfg(feature = "mutants")]
         return self.mutant == Some(mutant);

@@ -1,9 +1,9 @@
-//! Chooses the server that an observer connects to after an election: the leader, or a follower as its master (`Observer.findLearnerMaster`,
-//! `QuorumPeer.findLearnerMaster`).
+//! Chooses the server that an observer connects to after an election: the leader, or a follower as its master
+//! (`Observer.findLearnerMaster`, `QuorumPeer.findLearnerMaster`).
 //!
-//! It tries the followers in a random order, one after each election, until one serves it. Java's observer never goes to the leader then. This one
-//! does if there is no other voter, or if no follower has served it for initLimit: the leader may be waiting for this very server, which a
-//! pending list makes a voter.
+//! The observer tries followers in random order, one per election, until one serves it. Unlike Java, it falls back to the leader
+//! if there is no other voter or if no follower has served it within initLimit: a pending membership may make the observer a
+//! voter that the leader is waiting for.
 
 use crate::Zab;
 use crate::follow::{Following, Stage};
@@ -12,13 +12,14 @@ use alloc::vec::Vec;
 use consensus::{Instant, NodeId, SmallSet};
 use core::time::Duration;
 
-/// The settings for how observers receive commits: see [`Zab::with_observing`]. By default they go to the leader, at once.
+/// Observer connection settings; see [`Zab::with_observing`]. By default, observers connect to the leader without delay.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
 pub struct ObserverConfig {
-    /// As a follower this server serves observers, and as an observer it goes to a follower. zoo.cfg: observerMasterPort is set.
+    /// Enables observer masters: followers accept observers, and observers connect to followers. zoo.cfg: observerMasterPort is
+    /// set.
     pub masters: bool,
-    /// An observer waits for a random time below this before it connects to the leader, and before it tries all followers once more.
+    /// Maximum random delay before an observer connects to the leader or retries all followers.
     /// `zookeeper.observer.reconnectDelayMs`.
     pub reconnect_delay: Duration,
 }
@@ -27,22 +28,21 @@ pub struct ObserverConfig {
 #[derive(Clone, Debug)]
 pub(crate) struct MasterSearch {
     since: Instant,
-    /// When the last attempt ended.
     until: Instant,
-    /// Who has had its turn in this round.
+    /// Followers tried in this round.
     tried: SmallSet<NodeId>,
 }
 
 impl Zab {
-    /// Sets how observers get what is committed. To be called before the first step.
+    /// Configures observer connections. Call before the first step.
     #[must_use]
     pub fn with_observing(mut self, observing: ObserverConfig) -> Zab {
         self.observing = observing;
         self
     }
 
-    /// The follower that this observer has in its leader's place, if it has one. The driver opens the quorum link to that server at its port for
-    /// observers. [`role`](Zab::role) names it as the leader: it takes requests and answers them as a leader does.
+    /// This observer's master, if any. The driver must open the quorum link to that server's observer master port.
+    /// [`role`](Zab::role) reports the master as the leader, because it handles requests like one.
     pub fn observer_master(&self) -> Option<NodeId> {
         match &self.is {
             RoleState::Following(following) if following.leader != following.elected => Some(following.leader),
@@ -50,7 +50,7 @@ impl Zab {
         }
     }
 
-    /// Whom this server connects to now that `leader` is elected, and after how long.
+    /// Returns the peer to connect to after `leader` is elected, and the delay before connecting.
     pub(crate) fn choose_master(&mut self, leader: NodeId) -> (NodeId, Duration) {
         if self.takes_part {
             return (leader, Duration::ZERO);
@@ -60,7 +60,7 @@ impl Zab {
         if !self.observing.masters || followers.is_empty() {
             return (leader, delay);
         }
-        // The time in which nobody led is no follower's fault.
+        // Time without a leader does not count toward the search timeout.
         let (now, limit) = (self.now, self.config.init_time());
         let search = self.search.take().filter(|search| now.since(search.until) < limit);
         let search = self.search.insert(search.unwrap_or(MasterSearch { since: now, until: now, tried: SmallSet::new() }));
@@ -79,7 +79,8 @@ impl Zab {
         (master, if is_round_over { delay } else { Duration::ZERO })
     }
 
-    /// This observer leaves whom it was connected to. If that one has served it, a new search begins, with the others.
+    /// Records the end of a connection. If the master had been serving this observer, starts a new search that tries the other
+    /// followers first.
     pub(crate) fn go_on_searching(&mut self) {
         let (RoleState::Following(Following { leader, stage, .. }), Some(search)) = (&self.is, &mut self.search) else { return };
         search.until = self.now;

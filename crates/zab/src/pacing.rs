@@ -14,7 +14,7 @@ const CREDIT_PER_BYTE: u64 = 4;
 const CREDIT_MAX: u64 = 16;
 
 impl Zab {
-    /// A learner has forwarded a write of this size.
+    /// Credits a learner for a forwarded write.
     pub(crate) fn credit_forwarded(&mut self, from: NodeId, bytes: usize) {
         let (proposed, credit_max) = (self.history.bytes(), CREDIT_MAX.saturating_mul(self.config.inflight_bytes_max as u64));
         if let Some(learner) = self.is.learners_mut().and_then(|learners| learners.get_mut(&from)) {

@@ -1,14 +1,16 @@
 //! Linearizable reads: ZooKeeper's `sync`.
 //!
-//! The leader answers a sync when all earlier proposals are committed (`Leader.processSync`). Unlike Java's, it also confirms that it has not been
-//! deposed: a quorum must have followed it after the client issued the sync (ReadIndex, Raft thesis §6.4). These count as evidence:
+//! The leader replies to a sync when all earlier proposals are committed (`Leader.processSync`). Unlike Java, it also confirms
+//! that it has not been deposed: a quorum must have followed it after the client issued the sync (ReadIndex, Raft thesis §6.4).
+//! The following count as evidence:
 //!
 //! - The request itself, for the follower that sent it. With three voters, a follower's sync therefore needs no further message.
 //! - The response to a *probe* that was sent after the request arrived.
 //! - The commit of a later proposal.
 //!
-//! A probe is a PING whose zxid encodes the sequence number of a sync. Every follower echoes that field and ignores its value (`Learner.ping`), so
-//! Java's take part. A follower has at most one probe in flight, and the next one covers all syncs that arrived meanwhile.
+//! A probe is a PING whose zxid encodes the sequence number of a sync. Java followers support probes too, because they echo that
+//! field without interpreting it (`Learner.ping`). A follower has at most one probe in flight; the next probe covers all syncs
+//! that arrived in the meantime.
 
 use crate::broadcast::packet_to;
 use crate::lead::Leading;
@@ -25,9 +27,9 @@ const PROBE_ZXID_BASE: u64 = i64::MAX as u64;
 /// A sync that waits at the leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingSync {
-    /// The last proposal when it arrived.
+    /// The last proposal when the sync arrived.
     pub(crate) last: Position,
-    /// Its sequence number within this leadership, from 1.
+    /// Sequence number within this leadership, starting at 1.
     sequence: u64,
 }
 
@@ -52,7 +54,7 @@ impl ProbeProgress {
 }
 
 impl Zab {
-    /// A sync from a client of this server.
+    /// Handles a sync from a local client.
     pub(crate) fn on_read(&mut self, id: ReadId) {
         let (serving, last) = (self.is_serving(), self.history.last());
         match &mut self.is {
@@ -68,7 +70,7 @@ impl Zab {
         }
     }
 
-    /// A sync that a learner has forwarded.
+    /// Handles a sync forwarded by a learner.
     pub(crate) fn on_sync_request(&mut self, from: NodeId) {
         if !self.serves(from) {
             return;
@@ -79,19 +81,19 @@ impl Zab {
         learner.syncs.push_back(PendingSync { last: self.history.last(), sequence: leading.sync_sequence });
     }
 
-    /// SYNC: everything that was proposed when the oldest read was asked is committed, and came before this.
+    /// Handles SYNC: the COMMITs for all proposals that preceded the oldest pending read have arrived.
     pub(crate) fn on_sync(&mut self, from: NodeId) {
         let committed = self.committed;
         let RoleState::Following(following) = &mut self.is else { return };
         match following.reads.pop_front() {
             Some(SyncRequester::Client(id)) => following.ready.push_back((id, committed)),
-            // It was sent all that is committed here (`FollowerZooKeeperServer.sync`).
+            // All locally committed entries were already sent to the observer (`FollowerZooKeeperServer.sync`).
             Some(SyncRequester::Observer(observer)) => self.answer_observer(observer, Packet::Sync),
-            None => self.explain(Decision::Nonsense { from, what: "a SYNC that nobody asked for" }),
+            None => self.explain(Decision::Nonsense { from, what: "unsolicited SYNC" }),
         }
     }
 
-    /// Answers the syncs that are ready, and sends probes for the others.
+    /// Completes the syncs that are ready, and sends probes for the others.
     pub(crate) fn release_reads(&mut self) {
         while let Some(id) = self.take_ready_read() {
             self.out.push(Output::ReadReady { id });
@@ -140,8 +142,8 @@ impl Zab {
         }
     }
 
-    /// Whether a quorum has followed this leader since the sync was issued. Then no later epoch had committed anything before: a server leaves its
-    /// leader before it accepts another epoch (Zab paper, step f.1.1).
+    /// Whether a quorum has followed this leader since the sync was issued. If so, no later epoch had committed anything by then,
+    /// because a server leaves its leader before it accepts another epoch (Zab paper, step f.1.1).
     fn is_confirmed(&self, leading: &Leading, requester: NodeId, sync: PendingSync) -> bool {
         let follows = |id: NodeId| {
             let learner = leading.learners.get(&id).filter(|learner| learner.counts);

@@ -12,11 +12,11 @@ use core::time::Duration;
 /// The state of read-only mode.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadOnlyMode {
-    /// Time without a leader before the mode begins. `None`: it is disabled.
+    /// Time without a leader before read-only mode starts. `None` disables the mode.
     delay: Option<Duration>,
     /// When this server started, or stopped serving. `None` while it serves.
     leaderless_since: Option<Instant>,
-    /// The end of the recovered log, as far as no leader has replaced it. Zero if the mode is disabled.
+    /// The last recovered log position that no leader has overwritten. Zero if the mode is disabled.
     pub(crate) recovered: Position,
 }
 

@@ -7,21 +7,21 @@ use core::time::Duration;
 /// Why a server whose vote has a quorum no longer waits for a better one (`finalizeWait`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FinalizeWaitEndReason {
-    /// No better vote came in time.
+    /// No better vote arrived before the timeout.
     Silence {
-        /// How long the server waited.
+        /// The time waited.
         lasted: Duration,
     },
-    /// No voter is left that could have a better vote: each has voted in this round, or its election port refuses connections.
+    /// No better vote is possible: every voter has voted in this round or refuses connections on its election port.
     NobodyLeft {
-        /// How many voters have voted.
+        /// The number of voters that have voted.
         voted: usize,
-        /// How many voters do not run.
+        /// The number of voters that are down.
         absent: usize,
     },
 }
 
-/// How a leader brings a learner's history up to its own.
+/// The method that a leader uses to synchronize a learner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SyncMode {
     /// The leader sends the transactions that follow the learner's history: DIFF.
@@ -29,7 +29,7 @@ pub enum SyncMode {
         /// The last committed transaction.
         upto: Position,
     },
-    /// The learner first cuts transactions that the leader does not have: TRUNC.
+    /// The learner first truncates transactions that the leader does not have: TRUNC.
     Truncate {
         /// The last transaction that the learner keeps.
         to: Position,
@@ -46,40 +46,40 @@ pub enum SyncMode {
 pub enum LeaveReason {
     /// The quorum link to the leader is lost.
     LinkLost,
-    /// The leader's quorum port refuses connections: its process is gone.
+    /// The leader's quorum port refuses connections: the process is down.
     LinkRefused,
     /// The server could not connect to the leader.
     Unreachable {
-        /// How often it tried.
+        /// The number of connection attempts.
         attempts: u32,
     },
-    /// The leader was silent.
+    /// The leader timed out.
     Silence {
-        /// For how long.
+        /// Time since the last packet.
         lasted: Duration,
     },
-    /// The leader leads an older epoch than the server has accepted.
+    /// The leader's epoch is below the server's acceptedEpoch.
     OldEpoch {
         /// The leader's epoch.
         theirs: u64,
         /// The epoch that the server has accepted.
         accepted: u64,
     },
-    /// The list of servers has changed, and the leader is none any more. It named the next one.
+    /// A reconfig designated a different leader.
     HandsOver {
         /// The next leader.
         to: NodeId,
     },
-    /// The list of servers has changed, and the server is no observer any more, or is one now. It comes back as what it is.
+    /// A reconfig changed the server from observer to participant or vice versa. The server reconnects in its new role.
     OtherPart,
-    /// The server's own disk does not answer.
+    /// The local disk is stalled.
     DiskStuck {
-        /// How long its write has been open.
+        /// Age of the oldest pending write.
         lasted: Duration,
     },
-    /// The leader sent a packet that no correct leader sends there.
+    /// The leader violated the protocol.
     Nonsense {
-        /// What is wrong with the packet.
+        /// A description of the violation.
         what: &'static str,
     },
 }
@@ -87,36 +87,36 @@ pub enum LeaveReason {
 /// Why a leader stopped leading.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StepDownReason {
-    /// It heard from no quorum.
+    /// The leader lost contact with a quorum.
     QuorumLost {
-        /// How many voters it heard from, itself included.
+        /// The number of reachable voters, including the leader.
         heard: usize,
         /// The number of voters.
         of: usize,
-        /// For how long.
+        /// Time since the last contact with a quorum.
         lasted: Duration,
     },
-    /// It was elected, but no quorum took the next step towards following it in time.
+    /// A phase of epoch establishment timed out without a quorum.
     NotEnoughCame {
-        /// The step.
+        /// The phase that timed out.
         step: EpochPhase,
-        /// How many voters took it, itself included.
+        /// The number of voters that completed the phase, including the leader.
         came: usize,
         /// The number of voters.
         of: usize,
-        /// How long the leader waited.
+        /// The time waited.
         waited: Duration,
     },
-    /// A voter looks for another leader, and the voters that are connected to this one are no quorum.
+    /// A voter is looking for another leader, and the connected voters do not form a quorum.
     VoterLooksElsewhere {
-        /// The voter that looks for a leader.
+        /// The LOOKING voter.
         voter: NodeId,
-        /// How many voters are connected, the leader included.
+        /// The number of connected voters, including the leader.
         connected: usize,
         /// The number of voters.
         of: usize,
     },
-    /// A follower has a fresher history than the leader, and should lead.
+    /// A follower has a more recent history than the leader, and should lead.
     FollowerAhead {
         /// The follower.
         follower: NodeId,
@@ -125,16 +125,16 @@ pub enum StepDownReason {
         /// The leader's currentEpoch and last transaction.
         mine: (u64, Position),
     },
-    /// A server has accepted a later epoch than the leader's, and can follow only in an epoch after that. The next election brings one.
+    /// A peer has accepted a later epoch than the leader's, so it cannot follow until an election starts a higher one.
     PromisedElsewhere {
         /// The server.
         peer: NodeId,
-        /// The epoch that it has accepted.
+        /// The peer's acceptedEpoch.
         accepted: u64,
     },
-    /// Its own disk does not answer.
+    /// The local disk is stalled.
     DiskStuck {
-        /// How long its write has been open.
+        /// Age of the oldest pending write.
         lasted: Duration,
     },
     /// The epoch has no zxids left. The next election begins a new epoch.
@@ -142,29 +142,29 @@ pub enum StepDownReason {
         /// The last transaction of the epoch.
         last: Position,
     },
-    /// The list of servers has changed, and it is no voter any more. It named the next leader.
+    /// A reconfig removed the leader from the voters.
     Replaced {
         /// The next leader.
         by: NodeId,
     },
-    /// A peer uses a later list of servers than the leader. Only a server that knows that list may lead.
+    /// A peer has a newer configuration. Only a server that knows that configuration may lead.
     OldList {
         /// The server.
         peer: NodeId,
-        /// The version of its list.
+        /// The peer's configuration version.
         version: Position,
     },
-    /// It hands leadership over, as `Input::TransferLeadership` asked.
+    /// `Input::TransferLeadership` requested a leadership transfer.
     HandsOver {
-        /// The server that it will vote for; `None` if no other is fit to lead.
+        /// The successor that the leader will vote for; `None` if no server is eligible.
         to: Option<NodeId>,
     },
 }
 
-/// The steps between an election and the leader's first proposal. Each needs a quorum.
+/// The phases between an election and the leader's first proposal. Each needs a quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EpochPhase {
-    /// Voters connect and tell which epoch they have accepted (FOLLOWERINFO).
+    /// Voters connect and report their acceptedEpoch (FOLLOWERINFO).
     Epoch,
     /// Voters accept the new epoch (ACKEPOCH).
     AckEpoch,
@@ -172,41 +172,41 @@ pub enum EpochPhase {
     NewLeader,
 }
 
-/// Why a server closed the link of a learner. "The server" here is the one that closed it.
+/// Why this server disconnected a learner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DropLearnerReason {
-    /// The server does not lead.
+    /// This server is not the leader.
     DoesNotLead,
-    /// The learner took the server for its leader while the server was still in the election, and the server did not win in time.
+    /// The learner connected during an election that this server did not win in time.
     CameTooEarly {
-        /// How long the learner waited.
+        /// The time waited.
         waited: Duration,
     },
-    /// The learner has a fresher history than the leader, but is not one that can lead.
+    /// The learner has a more recent history than the leader, but is not eligible to lead.
     Ahead {
         /// The learner's currentEpoch and last transaction.
         theirs: (u64, Position),
     },
-    /// The learner goes by a later list of servers than the leader.
+    /// The learner has a newer configuration than the leader.
     LaterList {
-        /// The version of its list.
+        /// The learner's configuration version.
         version: Position,
     },
-    /// The learner was silent.
+    /// The learner timed out.
     Silence {
-        /// For how long.
+        /// Time since the last packet.
         lasted: Duration,
     },
     /// The learner has not acknowledged a proposal.
     NoAck {
         /// The proposal.
         oldest: Position,
-        /// For how long.
+        /// Time since the proposal was sent.
         lasted: Duration,
     },
-    /// The learner has too many proposals to acknowledge.
+    /// The learner has too much unacknowledged data.
     Lags {
-        /// Their bytes.
+        /// The size of the unacknowledged proposals.
         bytes: usize,
     },
     /// The leader's log no longer holds the transactions that the learner needs.
@@ -216,9 +216,9 @@ pub enum DropLearnerReason {
     },
     /// The snapshot did not reach the learner.
     SnapshotLost,
-    /// The learner sent a packet that no correct learner sends there.
+    /// The learner violated the protocol.
     Nonsense {
-        /// What is wrong with the packet.
+        /// A description of the violation.
         what: &'static str,
     },
 }
@@ -226,10 +226,10 @@ pub enum DropLearnerReason {
 impl fmt::Display for FinalizeWaitEndReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FinalizeWaitEndReason::Silence { lasted } => write!(f, "no better vote came for {}", ShownDuration(*lasted)),
+            FinalizeWaitEndReason::Silence { lasted } => write!(f, "no better vote arrived within {}", ShownDuration(*lasted)),
             FinalizeWaitEndReason::NobodyLeft { voted, absent: 0 } => write!(f, "all {voted} have voted"),
             FinalizeWaitEndReason::NobodyLeft { voted, absent } => {
-                write!(f, "nobody is left who could vote better: {voted} have voted, {absent} not running")
+                write!(f, "no better vote is possible: {voted} voted, {absent} not running")
             }
         }
     }
@@ -248,15 +248,15 @@ impl fmt::Display for SyncMode {
 impl fmt::Display for LeaveReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LeaveReason::LinkLost => f.write_str("its quorum link is gone"),
-            LeaveReason::LinkRefused => f.write_str("no process listens there any more"),
+            LeaveReason::LinkLost => f.write_str("quorum connection lost"),
+            LeaveReason::LinkRefused => f.write_str("connection refused"),
             LeaveReason::Unreachable { attempts } => write!(f, "could not connect in {attempts} attempts"),
-            LeaveReason::Silence { lasted } => write!(f, "heard nothing for {}", ShownDuration(*lasted)),
-            LeaveReason::DiskStuck { lasted } => write!(f, "its own log write has been open for {}", ShownDuration(*lasted)),
-            LeaveReason::HandsOver { to: NodeId(to) } => write!(f, "the servers have changed, and {to} leads from now on"),
-            LeaveReason::OtherPart => f.write_str("the servers have changed, and this one comes back in another part"),
+            LeaveReason::Silence { lasted } => write!(f, "no message for {}", ShownDuration(*lasted)),
+            LeaveReason::DiskStuck { lasted } => write!(f, "local transaction log write pending for {}", ShownDuration(*lasted)),
+            LeaveReason::HandsOver { to: NodeId(to) } => write!(f, "reconfig designated server {to} as leader"),
+            LeaveReason::OtherPart => f.write_str("reconfig changed this server's role, reconnecting"),
             LeaveReason::OldEpoch { theirs, accepted } => {
-                write!(f, "it leads epoch {theirs}, and this server has accepted {accepted}")
+                write!(f, "leader's epoch {theirs} is below the accepted epoch {accepted}")
             }
             LeaveReason::Nonsense { what } => f.write_str(what),
         }
@@ -267,29 +267,29 @@ impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StepDownReason::QuorumLost { heard, of, lasted } => {
-                write!(f, "heard from {heard} of {of} for {}", ShownDuration(*lasted))
+                write!(f, "only {heard} of {of} voters active in the last {}", ShownDuration(*lasted))
             }
             StepDownReason::NotEnoughCame { step, came, of, waited } => {
-                write!(f, "{came} of {of} {step} in {}", ShownDuration(*waited))
+                write!(f, "only {came} of {of} voters {step} within {}", ShownDuration(*waited))
             }
             StepDownReason::VoterLooksElsewhere { voter: NodeId(voter), connected, of } => {
-                write!(f, "{voter} looks for another leader, and only {connected} of {of} are connected")
+                write!(f, "server {voter} is looking for another leader, and only {connected} of {of} voters are connected")
             }
             StepDownReason::FollowerAhead { follower: NodeId(follower), theirs, mine } => {
-                write!(f, "{follower} has fresher data, epoch {} zxid {}", theirs.0, ZxidDisplay(theirs.1))?;
-                write!(f, ", mine: epoch {} zxid {}", mine.0, ZxidDisplay(mine.1))
+                write!(f, "follower {follower} is ahead, at epoch {} zxid {}", theirs.0, ZxidDisplay(theirs.1))?;
+                write!(f, " (local: epoch {} zxid {})", mine.0, ZxidDisplay(mine.1))
             }
             StepDownReason::PromisedElsewhere { peer: NodeId(peer), accepted } => {
-                write!(f, "{peer} has accepted epoch {accepted} and can only follow in a later one")
+                write!(f, "server {peer} has accepted epoch {accepted}, so a higher epoch is required")
             }
-            StepDownReason::DiskStuck { lasted } => write!(f, "its log write has been open for {}", ShownDuration(*lasted)),
-            StepDownReason::EpochFull { last } => write!(f, "the zxids of its epoch are used up at {}", ZxidDisplay(*last)),
-            StepDownReason::Replaced { by: NodeId(by) } => write!(f, "the servers have changed, and {by} leads from now on"),
+            StepDownReason::DiskStuck { lasted } => write!(f, "transaction log write pending for {}", ShownDuration(*lasted)),
+            StepDownReason::EpochFull { last } => write!(f, "zxid counter exhausted at {}", ZxidDisplay(*last)),
+            StepDownReason::Replaced { by: NodeId(by) } => write!(f, "reconfig designated server {by} as leader"),
             StepDownReason::OldList { peer: NodeId(peer), version } => {
-                write!(f, "{peer} goes by a later list of servers, of {}", ZxidDisplay(*version))
+                write!(f, "server {peer} has the newer configuration {}", ZxidDisplay(*version))
             }
-            StepDownReason::HandsOver { to: Some(NodeId(to)) } => write!(f, "hands over, and votes for {to}"),
-            StepDownReason::HandsOver { to: None } => f.write_str("hands over"),
+            StepDownReason::HandsOver { to: Some(NodeId(to)) } => write!(f, "transferring leadership to {to}"),
+            StepDownReason::HandsOver { to: None } => f.write_str("transferring leadership"),
         }
     }
 }
@@ -299,7 +299,7 @@ impl fmt::Display for EpochPhase {
         f.write_str(match self {
             EpochPhase::Epoch => "came",
             EpochPhase::AckEpoch => "accepted the epoch",
-            EpochPhase::NewLeader => "had its history",
+            EpochPhase::NewLeader => "acknowledged NEWLEADER",
         })
     }
 }
@@ -307,21 +307,21 @@ impl fmt::Display for EpochPhase {
 impl fmt::Display for DropLearnerReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DropLearnerReason::DoesNotLead => f.write_str("does not lead"),
-            DropLearnerReason::CameTooEarly { waited } => write!(f, "did not come to lead within {}", ShownDuration(*waited)),
+            DropLearnerReason::DoesNotLead => f.write_str("this server is not the leader"),
+            DropLearnerReason::CameTooEarly { waited } => write!(f, "this server was not elected within {}", ShownDuration(*waited)),
             DropLearnerReason::Ahead { theirs } => {
-                write!(f, "it has fresher data, epoch {} zxid {}, and cannot lead", theirs.0, ZxidDisplay(theirs.1))
+                write!(f, "learner is ahead, at epoch {} zxid {}, but not eligible to lead", theirs.0, ZxidDisplay(theirs.1))
             }
             DropLearnerReason::LaterList { version } => {
-                write!(f, "it goes by a later list of servers, of {}", ZxidDisplay(*version))
+                write!(f, "learner has the newer configuration {}", ZxidDisplay(*version))
             }
-            DropLearnerReason::Silence { lasted } => write!(f, "heard nothing for {}", ShownDuration(*lasted)),
+            DropLearnerReason::Silence { lasted } => write!(f, "no message for {}", ShownDuration(*lasted)),
             DropLearnerReason::NoAck { oldest, lasted } => {
-                write!(f, "it has not acknowledged {} for {}", ZxidDisplay(*oldest), ShownDuration(*lasted))
+                write!(f, "proposal {} unacknowledged for {}", ZxidDisplay(*oldest), ShownDuration(*lasted))
             }
-            DropLearnerReason::Lags { bytes } => write!(f, "it has left {bytes} bytes unconfirmed"),
-            DropLearnerReason::LogTooShort { after } => write!(f, "the log no longer holds what follows {}", ZxidDisplay(*after)),
-            DropLearnerReason::SnapshotLost => f.write_str("the snapshot did not get there"),
+            DropLearnerReason::Lags { bytes } => write!(f, "too far behind, {bytes} bytes unacknowledged"),
+            DropLearnerReason::LogTooShort { after } => write!(f, "transactions after {} are no longer in the log", ZxidDisplay(*after)),
+            DropLearnerReason::SnapshotLost => f.write_str("snapshot transfer failed"),
             DropLearnerReason::Nonsense { what } => f.write_str(what),
         }
     }

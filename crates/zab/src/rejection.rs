@@ -1,8 +1,9 @@
 //! Backs off from a leader that keeps rejecting this server.
 //!
-//! A server that has left its leader looks for one at once: most of the time there is another. But a server may be turned away for good (it is a copy
-//! of another one, or what it says makes no sense to the leader), and everybody goes on naming the same leader. So from the second time on it waits
-//! before it joins that one again. It votes meanwhile, and follows any other leader: no election waits for it.
+//! After losing its leader, a server starts an election immediately, which usually yields a new leader. But a leader may reject
+//! it permanently, for example as a clone or for protocol violations, while all peers keep reporting that leader. From the second
+//! rejection on, the server therefore delays rejoining. It still votes and follows any other leader, so the backoff never delays
+//! an election.
 
 use crate::follow::{Following, Stage};
 use crate::{Decision, Zab};
@@ -13,19 +14,19 @@ use core::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RejoinBackoff {
     leader: NodeId,
-    /// So often in a row.
+    /// Number of consecutive rejections.
     times: u32,
-    /// It is not joined before this.
+    /// Earliest time to rejoin.
     until: Instant,
 }
 
 impl Zab {
-    /// The longest backoff. If the leader kept this server for longer, that was not a rejection. A second at ZooKeeper's tickTime.
+    /// Maximum backoff: one second at the default tickTime. A connection that lasted longer does not count as a rejection.
     fn pause_max(&self) -> Duration {
         self.config.tick / 2
     }
 
-    /// This server leaves its leader: what it thinks of it then.
+    /// Computes the backoff on leaving a leader. `None` if the connection was healthy.
     pub(crate) fn rebuffed(&self, following: &Following) -> Option<RejoinBackoff> {
         let (leader, max) = (following.elected, self.pause_max());
         if following.stage == Stage::Serving && self.now.since(following.since) >= max {
@@ -37,7 +38,7 @@ impl Zab {
         Some(RejoinBackoff { leader, times, until: self.now + pause })
     }
 
-    /// When a leader may be joined, if not now.
+    /// Returns the end of the backoff for `leader`, if one is active, and schedules the retry.
     pub(crate) fn keeps_away_from(&mut self, leader: NodeId) -> Option<Instant> {
         let RejoinBackoff { times, until, .. } =
             self.rebuff.filter(|rebuff| rebuff.leader == leader && rebuff.until > self.now)?;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!                 ┌───────────── Looking ◀──────────────┐
-//!                 │ elected    (LOOKING)    elected     │ quorum, link or patience lost
+//!                 │ elected    (LOOKING)    elected     │ quorum loss, disconnect or timeout
 //!                 ▼                            │        │
 //!             Following ───────────────────────┼────────┤
 //!      (FOLLOWING, OBSERVING)                  ▼        │
@@ -28,7 +28,7 @@ pub(crate) enum RoleState {
 #[derive(Clone, Debug)]
 pub(crate) struct EarlyLearner {
     pub(crate) since: Instant,
-    /// Its first packet.
+    /// The learner's first packet.
     pub(crate) info: Option<Packet>,
 }
 
@@ -55,7 +55,7 @@ impl Zab {
         self.config.configuration.voters.len()
     }
 
-    /// The election is over.
+    /// Becomes leader or learner according to the winning vote.
     pub(crate) fn become_elected(&mut self, vote: Vote, round: i64) {
         self.vote = vote;
         self.vote_round = round;
@@ -63,31 +63,31 @@ impl Zab {
         match u64::try_from(vote.leader).map(NodeId) {
             Ok(leader) if leader == self.id() => self.become_leader(),
             Ok(leader) => {
-                // Peers that connected to this server as their leader were wrong.
+                // Disconnect peers that expected this server to win.
                 for peer in self.early.keys().copied().collect::<alloc::vec::Vec<_>>() {
                     self.turn_away(peer, DropLearnerReason::DoesNotLead);
                 }
                 self.become_learner(leader);
             }
-            Err(_) => unreachable!("nobody was elected"),
+            Err(_) => unreachable!("winning vote has no candidate"),
         }
         self.show();
     }
 
-    /// What this server is among the others, as its lists say.
+    /// Recomputes `is_voter` and `is_participant` from the server lists.
     pub(crate) fn settle_part(&mut self) {
         self.votes = self.lists.is_voter(self.id());
         self.takes_part = self.takes_part();
     }
 
-    /// Looks for a leader, once nothing stands against it.
+    /// Enters LOOKING. Voting starts no earlier than `begin_at`.
     pub(crate) fn become_looking(&mut self, begin_at: Instant) {
         self.settle_part();
         self.is = RoleState::Looking(Looking::new(begin_at));
         self.show();
     }
 
-    /// Leaves the leader. An observer gives the voters a moment (`Observer.waitForObserverElectionDelay`).
+    /// Leaves the leader and starts an election, after a random delay on an observer (`Observer.waitForObserverElectionDelay`).
     pub(crate) fn leave(&mut self, because: LeaveReason) {
         if !matches!(self.is, RoleState::Following(_)) {
             return;
@@ -101,7 +101,7 @@ impl Zab {
         self.become_looking(self.now + delay);
     }
 
-    /// Closes the link to the leader. What this server is next is for the caller to say.
+    /// Disconnects from the leader. The caller must set the next role.
     pub(crate) fn part(&mut self, because: LeaveReason) {
         self.doubt_unlogged();
         self.release_observers();
@@ -124,7 +124,7 @@ impl Zab {
         self.pinged = None;
     }
 
-    /// Gives leadership up (`Leader.shutdown`).
+    /// Steps down and starts an election (`Leader.shutdown`).
     pub(crate) fn stop_leading(&mut self, because: StepDownReason) {
         if matches!(self.is, RoleState::Leading(_)) {
             self.step_down(because);
@@ -132,7 +132,7 @@ impl Zab {
         }
     }
 
-    /// Closes the links of all learners. What this server is next is for the caller to say.
+    /// Disconnects all learners. The caller must set the next role.
     pub(crate) fn step_down(&mut self, because: StepDownReason) {
         let RoleState::Leading(leading) = &mut self.is else { return };
         let (epoch, peers) = (leading.epoch, leading.peers());
@@ -149,7 +149,7 @@ impl Zab {
         }
     }
 
-    /// Closes the link of a peer that believes that this server is its leader.
+    /// Disconnects a peer that treats this server as its leader.
     pub(crate) fn turn_away(&mut self, peer: NodeId, because: DropLearnerReason) {
         self.early.remove(&peer);
         self.explain(Decision::Dismissed { learner: peer, because });
@@ -160,7 +160,7 @@ impl Zab {
         self.outbox.push(Output::Disconnect { peer, link: LinkKind::Quorum, why: LinkLoss::Lost });
     }
 
-    /// Shows role and epoch if they changed.
+    /// Reports the role and epoch to the driver if they changed.
     pub(crate) fn show(&mut self) {
         let shown = (self.accepted, self.public_role());
         if shown != self.shown {

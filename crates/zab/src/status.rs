@@ -8,13 +8,13 @@ use consensus::{Configuration, Instant, NodeId, Position, Role};
 /// The status of one learner, as its leader sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LearnerStatus {
-    /// Whether it is an observer.
+    /// Whether the learner is an observer.
     pub observer: bool,
-    /// Whether it holds the history with which the leader's epoch began: it has acknowledged NEWLEADER.
+    /// Whether the learner has acknowledged NEWLEADER, and thus has the epoch's initial history.
     pub synced: bool,
-    /// The last transaction that it has acknowledged. An observer acknowledges nothing: there, the last one that it is known to have received.
+    /// The last acknowledged transaction. For an observer, which sends no ACKs, the last one known to be received.
     pub acked: Position,
-    /// How many of its SYNC requests wait for a commit, or for a quorum to confirm the leader.
+    /// The number of sync requests that await a commit or leadership confirmation.
     pub pending_syncs: usize,
 }
 
@@ -34,24 +34,24 @@ impl Zab {
         &self.config.configuration
     }
 
-    /// Tells this server which lists of servers another one uses, its present list first. While the servers' lists differ, a quorum must be a
-    /// quorum of all lists that its members use. This has an effect from the next step on.
+    /// Records the server lists that a peer uses, starting with its current list. While lists differ, a quorum must satisfy every
+    /// list that its members use. Takes effect at the next step.
     ///
-    /// Only needed if the list of servers may change. A driver sends [`configuration`](Zab::configuration) and
-    /// [`earlier_lists`](Zab::earlier_lists) along with notifications. If the log may change the list, this has no effect.
+    /// Needed only for membership changes by rolling restart: the driver sends [`configuration`](Zab::configuration) and
+    /// [`earlier_lists`](Zab::earlier_lists) with each notification. Ignored if dynamic reconfiguration is enabled.
     pub fn hear_lists(&mut self, server: NodeId, lists: &[Configuration]) {
         if self.memberships.is_none() && server != self.id() && !self.config.is_bent(Mutant::OnlyOneListCounts) {
             self.lists.hear(server, lists, self.is_blank());
         }
     }
 
-    /// Whether this server has nothing that was ever committed.
+    /// Whether this server has no history.
     pub(crate) fn is_blank(&self) -> bool {
         self.history.last() == Position::ZERO && self.current == 0
     }
 
-    /// The lists of servers that this server used before and that still count. The driver keeps them on disk, gives them back after a restart
-    /// ([`Config::earlier`]), and tells them to the other servers ([`hear_lists`](Zab::hear_lists)).
+    /// Previous server lists that still apply to quorums. The driver must persist them, restore them after a restart
+    /// ([`Config::earlier`]) and send them to peers ([`record_peer_lists`](Zab::record_peer_lists)).
     pub fn earlier_lists(&self) -> &[Configuration] {
         self.lists.earlier()
     }
@@ -61,17 +61,17 @@ impl Zab {
         self.public_role()
     }
 
-    /// This server's role in ZooKeeper's words, as in notifications.
+    /// This server's ZooKeeper state, as reported in notifications.
     pub fn state(&self) -> State {
         self.public_state()
     }
 
-    /// The leader, as far as this server knows. That is not its [`observer_master`](Zab::observer_master).
+    /// The elected leader, if known; never the [`observer_master`](Zab::observer_master).
     pub fn leader(&self) -> Option<NodeId> {
         if let RoleState::Following(following) = &self.is { Some(following.elected) } else { self.role().leader(self.id()) }
     }
 
-    /// The round of the election that this server is in, or was in last (its logical clock).
+    /// The current or most recent election round (logical clock).
     pub fn round(&self) -> i64 {
         self.round
     }
@@ -81,8 +81,8 @@ impl Zab {
         self.vote
     }
 
-    /// Whether this server trusts its data. False for an empty database that may have lost its data ([`Recovered::trusted`](crate::Recovered)),
-    /// until a leader has brought it up to date.
+    /// False if the database is empty and may have lost data ([`Recovered::trusted`](crate::Recovered)), until this server has
+    /// synchronized with a leader.
     pub fn is_trusted(&self) -> bool {
         self.trusted
     }
@@ -92,7 +92,7 @@ impl Zab {
         self.accepted
     }
 
-    /// currentEpoch: the last epoch whose leader's history this server has taken over.
+    /// currentEpoch: the epoch of the last leader whose history this server adopted.
     pub fn current_epoch(&self) -> u64 {
         self.current
     }
@@ -107,7 +107,7 @@ impl Zab {
         self.disk.synced()
     }
 
-    /// When the oldest write that is still open began; `None` if everything is synced.
+    /// Start time of the oldest pending write; `None` if all writes are durable.
     pub fn writes_since(&self) -> Option<Instant> {
         self.disk.open_since()
     }
@@ -125,12 +125,12 @@ impl Zab {
         }
     }
 
-    /// What this leader knows of each learner, in order of id. Empty if this server does not lead.
+    /// The status of each learner, in id order. Empty unless this server is the leader.
     pub fn learners(&self) -> impl Iterator<Item = (NodeId, LearnerStatus)> + '_ {
         self.learners_seen()
     }
 
-    /// How many of this leader's proposals are not committed yet. 0 if this server does not lead.
+    /// The number of uncommitted proposals. 0 unless this server is the leader.
     pub fn outstanding(&self) -> usize {
         match &self.is {
             RoleState::Leading(leading) if leading.is_established() => {

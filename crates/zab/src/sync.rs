@@ -1,20 +1,20 @@
-//! How a leader brings a learner's history up to its own (`LearnerHandler.syncFollower`; Zab paper, step l.2.1).
+//! The leader's side of learner synchronization (`LearnerHandler.syncFollower`; Zab paper, step l.2.1).
 //!
 //! H is the leader's history, P the learner's last transaction.
 //!
 //! ```text
-//!   P in what is committed of H         DIFF    everything of H after P
-//!   else, Q the last before it that is:
-//!     Q a transaction in P's epoch      TRUNC(Q), then everything of H after Q
-//!     Q the end of H                    TRUNC(Q): P's epoch began with all of H, or its leader would have proposed nothing
-//!     otherwise                         SNAP    (the learner may not hold Q)
-//!   P = (epoch, 0)                      DIFF    the learner joined an epoch and got nothing of it: no history of its own
-//!   P before everything in the log      SNAP, then everything of H after the snapshot
+//!   P in the committed prefix of H      DIFF, then H after P
+//!   else, with Q the last committed position before P:
+//!     Q is a transaction in P's epoch   TRUNC(Q), then H after Q
+//!     Q is the end of H                 TRUNC(Q): P's epoch started with all of H, or it would have no proposals
+//!     otherwise                         SNAP: the learner may not have Q
+//!   P = (epoch, 0)                      DIFF: the learner joined that epoch but received none of its transactions
+//!   P precedes the log                  SNAP, then H after the snapshot
 //! ```
 //!
-//! What is committed goes as PROPOSAL and COMMIT. Before the epoch is established that is all of H: its leader has not committed everything in it,
-//! but the learners' acknowledgements of NEWLEADER commit it. What is not committed follows NEWLEADER, like any later proposal.
-//! A follower does the same for its observers: see `master`.
+//! Committed entries are sent as PROPOSAL and COMMIT pairs. Before the epoch is established, all of H is sent this way, because
+//! the ACKs of NEWLEADER will commit it. Uncommitted entries follow NEWLEADER as ordinary proposals. An observer master uses the
+//! same procedure; see `master`.
 
 use crate::apply::READ_BYTES_LIMIT;
 use crate::learner::Stage;
@@ -27,15 +27,15 @@ use consensus::{Entry, Fetch, FetchRecipient, NodeId, Output, Position};
 /// A pending read of the log on disk for a learner.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingLogRead {
-    /// Of which connection.
+    /// The learner's connection id.
     pub(crate) connection: u64,
     pub(crate) last: Position,
-    /// So many bytes at most.
+    /// Maximum number of bytes.
     budget: usize,
 }
 
 impl Zab {
-    /// Begins to bring a learner up to date that has accepted the epoch.
+    /// Starts to synchronize a learner that has accepted the epoch.
     pub(crate) fn begin_sync(&mut self, to: NodeId) {
         let Some(Stage::Elected { last }) = self.is.learner(to).map(|learner| learner.stage) else { return };
         let Some(last) = last else { return self.begin_snapshot(to, None) };
@@ -46,14 +46,14 @@ impl Zab {
         self.choose_from(to, last, self.history.floor(last), None);
     }
 
-    /// The end of what goes as committed.
+    /// The last position to send as committed.
     fn committed_end(&self) -> Position {
         let RoleState::Leading(leading) = &self.is else { return self.committed };
         if leading.is_established() { self.committed } else { self.history.last() }
     }
 
-    /// Chooses, once it is known which transaction of the history is the last at or before the learner's (`floor`). From the
-    /// disk: `after` is the first transaction that it holds after the learner's.
+    /// Chooses DIFF, TRUNC or SNAP. `floor` is the last local transaction at or before the learner's `last`. If the log was read
+    /// from disk, `after` is the first transaction past `last`.
     fn choose_from(&mut self, to: NodeId, last: Position, floor: Option<Position>, after: Option<Position>) {
         let upto = self.committed_end();
         let held = floor == Some(last);
@@ -61,12 +61,12 @@ impl Zab {
         let sync = if continued || last.index == 0 && floor.is_some() || held && last <= upto {
             SyncMode::Diff { upto }
         } else {
-            // Also of what the leader has, but has not committed: the learner's log has it as well, but a Java learner would take
-            // its COMMIT for one out of turn. It is cut and sent again.
+            // Also truncate and resend uncommitted entries that both logs have: a Java learner would treat their COMMIT as out of
+            // order.
             match floor.map(|floor| floor.min(upto)) {
-                // A log can be cut after a transaction only. (Java's learner would keep the first one.)
+                // The truncation point must be a transaction; a Java learner would otherwise keep the first one.
                 Some(keep) if keep.epoch == last.epoch && keep.index > 0 => SyncMode::Truncate { to: keep },
-                // After a snapshot of less than it has logged a Java learner would apply the rest of its log at its next start.
+                // Avoid a snapshot that is behind the learner's log: Java would replay the rest of the log at its next start.
                 Some(keep) if keep == self.history.last() && keep.index > 0 => SyncMode::Truncate { to: keep },
                 _ => return self.begin_snapshot(to, Some(last)),
             }
@@ -89,7 +89,7 @@ impl Zab {
         self.send_snapshot(to);
     }
 
-    /// One transfer to a peer at a time: one to an earlier connection may not have ended yet.
+    /// Starts a snapshot transfer, unless one for an earlier connection of the peer is still in flight.
     fn send_snapshot(&mut self, to: NodeId) {
         let position = self.snapshot;
         if self.sending.contains(&to) {
@@ -121,8 +121,8 @@ impl Zab {
         }
     }
 
-    /// Sends a learner what it lacks: from the disk a piece at a time (the driver answers the next Fetch when the link has
-    /// taken the last), from memory the rest, then NEWLEADER and the open proposals.
+    /// Sends the missing entries, first from disk in chunks and then from memory, followed by NEWLEADER and the outstanding
+    /// proposals. The driver completes each `Fetch` only after the link has accepted the previous chunk.
     fn feed(&mut self, to: NodeId) {
         self.feed_up_to(to, self.config.fetch_bytes_max);
     }
@@ -144,19 +144,20 @@ impl Zab {
         self.out.push(Output::Fetch(Fetch { reader: FetchRecipient::Peer(to), first, last, budget }));
     }
 
-    /// All that is left is in memory.
+    /// Sends the remaining entries from memory, and NEWLEADER.
     fn finish_feeding(&mut self, to: NodeId, sent: Position) {
         let committed = self.committed_end();
         let Some(learner) = self.is.learner(to) else { return };
         // A server that synchronizes learners has accepted the epoch itself.
         let epoch = self.accepted;
         let pairs: Vec<Entry> = self.history.between(sent, committed).cloned().collect();
-        // Only voters vote on what is not committed.
+        // Only participants receive uncommitted proposals.
         let upto = if learner.counts { self.history.last() } else { committed };
         let open: Vec<Entry> = self.history.between(sent.max(committed), upto).cloned().collect();
         self.send_pairs(to, pairs);
         self.send(to, Packet::NewLeader { epoch });
-        // Java's leader sends these before NEWLEADER. Java 3.8.0 then fails at their COMMIT (ZOOKEEPER-4394), and logs them twice when it comes back.
+        // A Java leader sends these before NEWLEADER. A 3.8.0 follower then fails on their COMMIT (ZOOKEEPER-4394) and logs them
+        // twice after reconnecting.
         for entry in open {
             self.send(to, Packet::Proposal { entry });
         }
@@ -171,7 +172,6 @@ impl Zab {
         }
     }
 
-    /// The disk's answer for a learner.
     pub(crate) fn on_fetched_for(&mut self, to: NodeId, entries: Vec<Entry>) {
         let Some(asked) = self.asked.remove(&to) else { return };
         let Some(learner) = self.is.learner(to) else { return };
@@ -192,11 +192,11 @@ impl Zab {
     fn feed_from(&mut self, to: NodeId, sent: Position, asked: PendingLogRead, mut entries: Vec<Entry>) {
         let reaches_back = entries.first().is_some_and(|entry| entry.position <= sent);
         entries.retain(|entry| entry.position > sent && entry.position <= asked.last);
-        // What was sent already may have used the budget up: then what follows needs more.
+        // Entries that were already sent may have exhausted the budget. Retry with a larger one.
         if entries.is_empty() && reaches_back && asked.budget < READ_BYTES_LIMIT {
             return self.feed_up_to(to, asked.budget.saturating_mul(16));
         }
-        // Nothing in that range: the window begins after a snapshot that no transaction stands for.
+        // The range is empty if the window starts after a snapshot at (epoch, 0).
         let nothing = reaches_back && asked.last.index == 0;
         let continues = entries.first().map_or(nothing, |entry| reaches_back || sent.precedes_zxid(entry.position));
         if !continues {

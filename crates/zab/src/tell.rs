@@ -19,7 +19,7 @@ impl Zab {
             (_, SideMessage::Request(_)) => {
                 self.out.push(Output::Drop { what: Dropped::Note, reason: DropReason::NoLeader });
             }
-            // The client comes again, and sessions are touched again.
+            // Safe to drop: clients retry, and sessions are touched again.
             (_, SideMessage::Sessions(_)) => {}
         }
     }
@@ -34,9 +34,9 @@ impl Zab {
                     self.send(leader, Packet::Request(request));
                 }
             }
-            // They travel with the answer to the next ping (`LearnerSessionTracker.snapshot`). A driver that keeps its sessions on another
-            // thread collects them after the ping is answered. So the first that come then go in a second answer: a leader takes any number
-            // (`LearnerHandler.run`).
+            // Touched sessions normally go in the next ping reply (`LearnerSessionTracker.snapshot`). A driver that tracks
+            // sessions on another thread collects them only after the reply, so send the first batch in a second reply. A leader
+            // accepts any number of replies (`LearnerHandler.run`).
             SideMessage::Sessions(SessionNote::Touched(touched)) => match self.pinged.take() {
                 Some(last) => self.send(leader, Packet::Ping { last, touched }),
                 None => self.touched.extend(touched),
@@ -51,7 +51,7 @@ impl Zab {
         }
     }
 
-    /// A session's fate, from the leader; or the question, from a learner.
+    /// Handles a REVALIDATE request from a learner, or the leader's reply.
     pub(crate) fn on_revalidate(&mut self, from: NodeId, note: SessionNote) {
         match (&mut self.is, &note) {
             (RoleState::Leading(_), SessionNote::Revalidate { .. }) => self.on_learner_note(from, SideMessage::Sessions(note)),
@@ -61,12 +61,12 @@ impl Zab {
                     None => self.out.push(Output::Told { from, note: SideMessage::Sessions(note) }),
                 }
             }
-            _ => self.explain(Decision::Nonsense { from, what: "REVALIDATE out of turn" }),
+            _ => self.explain(Decision::Nonsense { from, what: "unexpected REVALIDATE" }),
         }
     }
 
-    /// ZooKeeper cannot name a successor. A leader that is asked to hand over stops leading, closes its links so that everybody looks
-    /// for a leader at once, and in that one election votes for the follower that is to take over instead of itself.
+    /// Emulates leadership transfer, which ZooKeeper lacks. The leader steps down, disconnects its learners to trigger an
+    /// immediate election, and votes for the successor in that election.
     pub(crate) fn on_transfer_wanted(&mut self, to: Option<NodeId>) {
         let decline = |reason| Output::Drop { what: Dropped::Transfer, reason };
         let last = self.history.last();
@@ -76,8 +76,8 @@ impl Zab {
         let fit = |id: NodeId| leading.learners.get(&id).is_some_and(|learner| learner.counts && learner.stage.has_acked());
         match to {
             Some(to) if !others.clone().any(|&id| id == to) => return self.out.push(decline(DropReason::BadTarget)),
-            // Who names nobody goes away. Without a quorum of others an heir would wait in vain for followers, and nobody could follow the
-            // leaver either, once it is back.
+            // A transfer without a target precedes a shutdown. Unless the other voters form a quorum, the successor could not
+            // establish an epoch, and this server would find no followers after restarting either.
             None if !configuration.is_quorum(|id| id != self.config.id && fit(id)) => {
                 return self.out.push(decline(DropReason::BadTarget));
             }

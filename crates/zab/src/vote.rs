@@ -2,12 +2,10 @@
 
 /// A vote for a leader.
 ///
-/// The derived order *is* the rule of the election (ZooKeeper's `totalOrderPredicate`): the later epoch is better, then the fresher
-/// data, then the larger id. One rule needs the configuration and is in `election.rs`: a server whose weight is 0 is never
-/// elected.
+/// The derived ordering implements ZooKeeper's `totalOrderPredicate`: epoch, then zxid, then id. The rule that a server with
+/// weight 0 is never elected needs the configuration, and is in `election.rs`.
 ///
-/// The numbers are signed, as on the wire. They are negative if an observer votes for nobody, and the zxid of a server that does not trust its
-/// empty database is -1.
+/// Fields are signed, as on the wire. They are negative in [`Vote::NONE`], and `zxid` is -1 for an untrusted empty database.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Vote {
     /// The currentEpoch of the proposed leader ("peerEpoch" on the wire).
@@ -19,6 +17,6 @@ pub struct Vote {
 }
 
 impl Vote {
-    /// An observer's vote. It is smaller than every other.
+    /// An observer's initial vote, which has no candidate. Orders below all other votes.
     pub const NOBODY: Vote = Vote { epoch: i64::MIN, zxid: i64::MIN, leader: i64::MIN };
 }

@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 use consensus::{Instant, NodeId, SmallSet};
 
 impl Zab {
-    /// When a leader has something to do.
     pub(crate) fn leading_deadline(&self, leading: &Leading) -> Instant {
         let step = if leading.is_established() { Instant::NEVER } else { leading.step_since + self.config.init_time() };
         let patience = if leading.is_established() || leading.looking.is_empty() || self.is_patience_over(leading) {
@@ -23,7 +22,7 @@ impl Zab {
         step.min(leading.retires_at).min(patience).min(silence.unwrap_or(Instant::NEVER)).min(leading.half_tick_at).min(stuck)
     }
 
-    /// How long silence may last: syncLimit for those who were told to serve, and so answer pings; initLimit for all others.
+    /// syncLimit for a learner that was sent UPTODATE and thus replies to pings; initLimit otherwise.
     pub(crate) fn limit(&self, stage: Stage) -> core::time::Duration {
         if stage == Stage::Serving { self.config.sync_time() } else { self.config.init_time() }
     }
@@ -37,7 +36,7 @@ impl Zab {
         self.consider_end_of_epoch();
     }
 
-    /// A leader whose log hangs can commit nothing that others have, and cannot know it.
+    /// Steps down if a log write is stalled, since the leader cannot make progress.
     fn check_disk(&mut self) {
         let lasted = self.disk.open_for(self.now);
         if lasted >= self.config.sync_time() {
@@ -45,7 +44,7 @@ impl Zab {
         }
     }
 
-    /// Each step towards leadership has its time.
+    /// Steps down if the current phase of epoch establishment exceeds initLimit.
     fn check_step(&mut self) {
         let RoleState::Leading(leading) = &self.is else { return };
         let Some(step) = leading.step else { return };
@@ -66,7 +65,6 @@ impl Zab {
         self.config.configuration.voters.iter().filter(|&&id| is(id, id == me)).count()
     }
 
-    /// A learner that says nothing although it is its turn.
     fn dismiss_silent(&mut self) {
         let RoleState::Leading(leading) = &self.is else { return };
         let silent: Vec<NodeId> = leading
@@ -83,8 +81,8 @@ impl Zab {
         }
     }
 
-    /// Twice a tick everybody is asked for a sign of life; once a tick it is counted who gave one. A leader that was paused has
-    /// heard nobody for long, and finds that out here before it does anything else.
+    /// Pings learners twice per tick and checks the quorum once per tick. After a pause, the leader detects lost contact here,
+    /// before it handles any input.
     fn tick(&mut self) {
         let RoleState::Leading(leading) = &mut self.is else { return };
         if leading.half_tick_at > self.now {
@@ -100,7 +98,7 @@ impl Zab {
         let contacts: SmallSet<NodeId> = contacts.map(|(&id, _)| id).collect();
         let in_contact = |id: NodeId, me: bool| me || contacts.contains(&id);
         if leading.successor.is_some() {
-            // All are leaving it for the next one.
+            // Skip the quorum check: the learners are moving to the successor.
             return self.ping();
         }
         if self.lists.is_quorum(|id| in_contact(id, id == me)) {
@@ -113,7 +111,7 @@ impl Zab {
             return self.stop_leading(StepDownReason::QuorumLost { heard, of: self.voters(), lasted });
         }
         if !self.lists.is_voter(self.id()) {
-            // Only an earlier list made it a voter, and that counts no more.
+            // This server was a voter only in a previous list that has been pruned.
             return self.on_transfer_wanted(None);
         }
         self.dismiss_who_does_not_ack();
@@ -131,7 +129,7 @@ impl Zab {
         }
     }
 
-    /// `LearnerHandler.SyncLimitCheck`: a follower that has not acknowledged the oldest proposal for syncLimit.
+    /// Drops followers that have not acknowledged a proposal within syncLimit (`LearnerHandler.SyncLimitCheck`).
     fn dismiss_who_does_not_ack(&mut self) {
         let limit = self.config.sync_time();
         let RoleState::Leading(leading) = &mut self.is else { return };
@@ -140,7 +138,7 @@ impl Zab {
         leading.proposed.retain(|&(position, _)| position > oldest);
         let lasted = self.now.since(at);
         let late = leading.learners.iter().filter(|(_, learner)| {
-            // Who came later was sent it later.
+            // Exempt learners that joined after the proposal was sent.
             learner.counts && learner.stage.has_acked() && learner.acked < oldest && learner.acked_since <= at
         });
         for id in late.map(|(&id, _)| id).collect::<Vec<_>>() {
@@ -148,10 +146,11 @@ impl Zab {
         }
     }
 
-    /// A voter looks for a leader although this one leads. It has given up on this one if it is in a later round. With a better vote in the same
-    /// round it may elect another one: servers end their wait at different moments. Java's leader waits for initLimit then (`Leader.getEpochToPropose`).
+    /// Records a LOOKING voter that may not follow this leader. In a later round, the voter has abandoned this leader. With a
+    /// better vote in the same round, it may elect another, because finalize waits end at different times. A Java leader waits
+    /// for initLimit in these cases (`Leader.getEpochToPropose`).
     pub(crate) fn on_voter_looks(&mut self, voter: NodeId, notification: Notification) {
-        // A vote without a trusted database counts for nobody.
+        // Votes from an untrusted database are ignored.
         let is_counted = notification.round == self.vote_round && notification.vote.zxid != -1;
         let prefers_another = is_counted && self.is_better(notification.vote, self.vote);
         let is_later = notification.round > self.vote_round;
@@ -167,8 +166,8 @@ impl Zab {
         self.now.since(leading.since) >= self.config.patience()
     }
 
-    /// A voter that gave up on this leader cannot come back to it while less than a quorum follows; and this one waits for it in vain
-    /// (ZOOKEEPER-3109; Java has a limit for this, which is off by default). Who leads no quorum gives way.
+    /// Steps down if a voter is LOOKING and no quorum is connected. The voter cannot rejoin a leader without a quorum, so each
+    /// would wait for the other (ZOOKEEPER-3109; Java's timeout for this is off by default).
     pub(crate) fn consider_voters_who_look(&mut self) {
         let RoleState::Leading(leading) = &self.is else { return };
         let Some(&voter) = leading.looking.first().filter(|_| leading.successor.is_none()) else { return };
@@ -183,7 +182,7 @@ impl Zab {
         }
     }
 
-    /// The counter of a zxid has 32 bits. When they are used up a new epoch begins, which takes an election (ZOOKEEPER-1277,
+    /// Forces an election and a new epoch when the 32-bit zxid counter is exhausted (ZOOKEEPER-1277,
     /// `Leader.XidRolloverException`).
     fn consider_end_of_epoch(&mut self) {
         let RoleState::Leading(leading) = &self.is else { return };

@@ -1,4 +1,4 @@
-//! A random search: servers crash, links break, disks lag, and what was committed stays.
+//! Randomized test: committed entries survive crashes, disconnects and slow disks.
 
 use crate::support::search::{narrow, quick, run};
 use std::collections::BTreeMap;
@@ -18,6 +18,6 @@ fn what_is_committed_stays_whatever_happens() {
         }
     }
     println!("{committed} committed in {epochs} epochs, {syncs:?}");
-    // The search is worth something only if it comes everywhere.
+    // The search must cover every sync mode.
     assert!(["diff", "trunc", "snap", "wants"].iter().all(|way| syncs.contains_key(way)) || count < 300, "{syncs:?}");
 }

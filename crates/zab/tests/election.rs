@@ -1,4 +1,4 @@
-//! Fast Leader Election: rounds, votes, the wait, and who is believed.
+//! Tests of Fast Leader Election: rounds, vote ordering, the finalize wait and joining a leader.
 
 use crate::support::single::Single;
 use crate::support::{Durable, World, at, entry, id, millis};
@@ -10,7 +10,7 @@ fn vote(leader: i64, epoch: i64, zxid: i64) -> Vote {
     Vote { epoch, zxid, leader }
 }
 
-/// Server `me` of five; all have the same, (1, 1).
+/// Server `me` in an ensemble of five whose logs all end at (1, 1).
 fn one_of_five(me: u64) -> Single {
     Single::new(me, 5, 0, &Durable::with(1, vec![entry(1, 1, "a")]), 9)
 }
@@ -40,8 +40,8 @@ fn a_better_vote_is_one_of_a_later_epoch_then_fresher_data_then_a_larger_id() {
     assert!(!adopts(vote(2, 1, SAME)));
     assert!(!adopts(vote(5, 1, SAME - 1)));
     assert!(!adopts(vote(5, 0, SAME + 9)));
-    assert!(!adopts(vote(6, 9, SAME)), "no voter");
-    assert!(!adopts(vote(-7, 9, SAME)), "no server");
+    assert!(!adopts(vote(6, 9, SAME)), "candidate is not a voter");
+    assert!(!adopts(vote(-7, 9, SAME)), "invalid server id");
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn a_later_round_is_joined_and_an_earlier_one_is_told() {
     let mut single = one_of_five(3);
     single.notify(2, State::Looking, vote(4, 1, SAME), 1);
     single.out.clear();
-    // All votes of the round are forgotten, its own better one too: it chooses again.
+    // Joining a round discards all votes, including the adopted vote for 4.
     single.notify(2, State::Looking, vote(2, 1, SAME), 7);
     let own = Notification { state: State::Looking, vote: vote(3, 1, SAME), round: 7 };
     assert_eq!(single.notifications(1), [own]);
@@ -57,7 +57,7 @@ fn a_later_round_is_joined_and_an_earlier_one_is_told() {
     single.out.clear();
     single.notify(5, State::Looking, vote(5, 1, SAME), 6);
     assert_eq!(single.notifications(5), [own]);
-    assert_eq!(single.notifications(1), [], "its vote is ignored");
+    assert_eq!(single.notifications(1), [], "a vote from an earlier round is ignored");
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn an_observer_whose_vote_counts_by_an_earlier_list_is_met_in_its_round() {
     let config = Config { earlier: vec![list(&[1, 3, 4])], ..Config::new(id(1), list(&[1, 2, 3])) };
     let mut voter = Single::of(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
     voter.out.clear();
-    // 5 counts by no list: nobody needs it.
+    // Server 5 is not a voter in any list.
     voter.notify(5, State::Looking, Vote::NOBODY, 9);
     assert_eq!(voter.notifications(2), []);
     voter.notify(4, State::Looking, Vote::NOBODY, 7);
@@ -92,7 +92,7 @@ fn a_vote_for_somebody_who_counts_no_more_is_taken_back() {
     let mut single = Single::of(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
     single.notify(5, State::Looking, vote(5, 1, SAME), 1);
     single.out.clear();
-    // Those who went by the earlier list go by the present one alone, on which 5 does not stand.
+    // The peers have dropped the previous list, and 5 is not in the current one.
     for server in [3, 4, 5] {
         single.zab.hear_lists(id(server), &[list(&[2, 3, 4])]);
     }
@@ -102,7 +102,7 @@ fn a_vote_for_somebody_who_counts_no_more_is_taken_back() {
 
 #[test]
 fn two_that_go_by_different_lists_do_not_answer_each_other_without_end() {
-    // 5 is new, and nobody has the list yet on which it stands.
+    // Server 5 is new and not yet in any peer's list.
     let durable = Durable::with(1, vec![entry(1, 1, "a")]);
     let of = |me: u64, voters: u64| Single::of(Config::new(id(me), Configuration::of((1..=voters).map(NodeId))), &durable, 9);
     let (mut one, mut five) = (of(1, 4), of(5, 5));
@@ -133,11 +133,11 @@ fn a_quorum_is_believed_after_a_wait_in_which_a_better_vote_may_come() {
     assert_eq!(single.zab.state(), State::Looking);
     single.notify(4, State::Looking, vote(4, 1, SAME), 1);
     single.wait(millis(1));
-    assert_eq!(single.zab.state(), State::Looking, "4 is better");
+    assert_eq!(single.zab.state(), State::Looking, "a better vote cancels the finalize wait");
     single.notify(1, State::Looking, vote(4, 1, SAME), 1);
     single.wait(millis(200));
     assert_eq!(single.zab.leader(), Some(id(4)));
-    let said = "4 is elected in round 1: 3 of 5 vote as I do, and no better vote came for 200 ms";
+    let said = "4 is elected in round 1: 3 of 5 vote as I do, and no better vote arrived within 200 ms";
     assert!(single.decisions().contains(&said.to_owned()));
 }
 
@@ -150,24 +150,24 @@ fn the_wait_ends_early_once_nobody_is_left_who_could_vote_better() {
     }
     single.step(refused(4));
     single.step(Input::Disconnected { peer: id(5), link: LinkKind::Election, how: LinkLoss::Lost });
-    assert_eq!(single.zab.state(), State::Looking, "5 may live");
-    // One whose port was refused has come up since.
+    assert_eq!(single.zab.state(), State::Looking, "5 may still be running");
+    // Server 4 starts after having refused the connection.
     single.step(Input::Connected { peer: id(4), link: LinkKind::Election, incarnation: 0 });
     single.step(refused(5));
-    assert_eq!(single.zab.state(), State::Looking, "4 lives");
+    assert_eq!(single.zab.state(), State::Looking, "4 is running");
     single.step(refused(4));
     assert_eq!(single.zab.state(), State::Leading);
     let said =
-        "3 is elected in round 1: 3 of 5 vote as I do, and nobody is left who could vote better: 3 have voted, 2 not running";
+        "3 is elected in round 1: 3 of 5 vote as I do, and no better vote is possible: 3 voted, 2 not running";
     assert!(single.decisions().contains(&said.to_owned()));
-    // Or once all have voted.
+    // The wait also ends once all voters have voted.
     let mut single = one_of_five(5);
     for voter in 1..=4 {
         assert_eq!(single.zab.state(), State::Looking);
         single.notify(voter, State::Looking, vote(5, 1, SAME), 1);
     }
     assert_eq!(single.zab.state(), State::Leading);
-    // Unless it is told to wait, as Java does.
+    // Without `early_finalize`, the server always waits, as Java does.
     let mut config = Config::new(id(5), Configuration::of((1..=5).map(NodeId)));
     config.early_finalize = false;
     let mut single = Single::of(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
@@ -188,7 +188,7 @@ fn the_wait_does_not_end_early_if_others_go_by_a_list_with_more_voters() {
         single.zab.hear_lists(id(voter), &[list(5)]);
         single.notify(voter, State::Looking, vote(4, 1, SAME), 1);
     }
-    assert_eq!(single.zab.state(), State::Looking, "all of its own list have voted, but 5 is not on it");
+    assert_eq!(single.zab.state(), State::Looking, "voter 5 from the peers' list has not voted");
     for voter in [1, 2] {
         single.notify(voter, State::Looking, vote(5, 1, SAME), 1);
     }
@@ -209,7 +209,7 @@ fn votes_are_repeated_after_200_ms_and_then_more_rarely() {
         waits.push(single.now.since(from).as_millis());
     }
     assert_eq!(waits, [200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 60_000, 60_000]);
-    assert!(single.decisions().contains(&"not enough: 1 of 5 vote as I do".to_owned()));
+    assert!(single.decisions().contains(&"no quorum: 1 of 5 voters agree".to_owned()));
 }
 
 #[test]
@@ -219,9 +219,9 @@ fn a_late_starter_joins_the_leader_that_a_quorum_follows_and_that_says_so_itself
     single.notify(1, State::Following, standing, 9);
     single.notify(2, State::Following, standing, 9);
     single.notify(4, State::Following, Vote { zxid: 7, ..standing }, 3);
-    assert_eq!(single.zab.state(), State::Looking, "3 may have died");
+    assert_eq!(single.zab.state(), State::Looking, "3 may have crashed");
     single.notify(3, State::Leading, standing, 9);
-    assert_eq!(single.zab.leader(), Some(id(3)), "whatever round and zxid they remember");
+    assert_eq!(single.zab.leader(), Some(id(3)), "round and zxid of final votes are ignored");
     assert_eq!((single.zab.round(), single.zab.vote()), (9, standing));
     assert!(single.decisions().contains(&"joins 3: it leads since round 9, and a quorum follows it".to_owned()));
 }
@@ -250,7 +250,7 @@ fn an_observer_is_answered_and_never_counted() {
     }
     single.wait(millis(200));
     assert_eq!(single.zab.state(), State::Looking);
-    // Two that look, the observer in a later round, would answer each other without end.
+    // Replying to a LOOKING observer in a later round would cause an infinite loop.
     single.out.clear();
     single.notify(4, State::Looking, Vote::NOBODY, 5);
     assert_eq!(single.notifications(4), []);
@@ -269,7 +269,7 @@ fn an_empty_database_that_is_not_trusted_has_no_vote_but_finds_the_leader() {
     single.notify(1, State::Following, vote(2, 1, 0), 1);
     single.notify(2, State::Leading, vote(2, 1, 0), 1);
     assert_eq!(single.zab.leader(), Some(id(2)));
-    // And whoever hears such a vote ignores it.
+    // Peers ignore a vote from an untrusted database.
     let mut single = Single::new(1, 3, 0, &Durable::default(), 9);
     single.out.clear();
     single.notify(3, State::Looking, vote(3, 0, -1), 1);
@@ -285,13 +285,13 @@ fn weights_and_groups_decide_and_who_weighs_nothing_is_never_elected() {
     let mut single = Single::of(config, &Durable::default(), 9);
     single.out.clear();
     single.notify(5, State::Looking, vote(5, 9, 9), 1);
-    assert_eq!(single.notifications(1), [], "5 weighs nothing");
+    assert_eq!(single.notifications(1), [], "5 has weight 0");
     single.notify(4, State::Looking, vote(3, 0, 0), 1);
     single.wait(millis(199));
     assert!(!single.decided(|decision| matches!(decision, Decision::Elected { .. })));
     single.notify(2, State::Looking, vote(3, 0, 0), 1);
     single.wait(millis(200));
-    assert_eq!(single.zab.state(), State::Leading, "two of the three that weigh something");
+    assert_eq!(single.zab.state(), State::Leading, "two of the three weighted voters form a quorum");
 }
 
 #[test]
@@ -299,10 +299,10 @@ fn a_voter_that_looks_elsewhere_frees_a_leader_that_waits_in_vain() {
     let mut single = Single::new(3, 3, 0, &Durable::default(), 9);
     single.elect_me();
     single.notify(2, State::Looking, vote(2, 0, 0), 2);
-    assert_eq!(single.zab.state(), State::Leading, "its followers may be on their way");
+    assert_eq!(single.zab.state(), State::Leading, "followers may still connect");
     single.wait(millis(500));
     assert_eq!(single.zab.state(), State::Looking);
-    let said = "stopped leading: 2 looks for another leader, and only 1 of 3 are connected";
+    let said = "stopped leading: server 2 is looking for another leader, and only 1 of 3 voters are connected";
     assert!(single.decisions().contains(&said.to_owned()));
 }
 
@@ -324,7 +324,7 @@ fn a_cold_start_a_write_and_the_leaders_death_without_waiting() {
     world.start_all();
     let start = world.now;
     world.run_until_all_serve(millis(1_000));
-    assert_eq!((world.leader(), world.now), (Some(id(3)), start), "all have voted: nothing to wait for");
+    assert_eq!((world.leader(), world.now), (Some(id(3)), start), "no finalize wait once all have voted");
     world.propose(id(3));
     world.run();
     world.crash(id(3));
@@ -334,7 +334,7 @@ fn a_cold_start_a_write_and_the_leaders_death_without_waiting() {
     world.propose(id(2));
     world.run_for(millis(500));
     assert!(world.nodes[&id(4)].zab.serving(), "{}", world.describe());
-    // The old leader comes back and follows, though its id is the largest.
+    // The old leader rejoins as a follower, despite having the largest id.
     world.start(id(3));
     world.run_until_all_serve(millis(1_000));
     assert_eq!(world.leader(), Some(id(2)));
@@ -367,7 +367,7 @@ fn without_a_majority_nobody_leads_and_with_one_somebody_does() {
     assert_eq!(world.leader(), Some(id(3)));
     world.crash(id(1));
     world.run_for(millis(5_000));
-    assert_eq!(world.leader(), None, "half of four is no majority");
+    assert_eq!(world.leader(), None, "two of four is not a majority");
 }
 
 #[test]
@@ -383,7 +383,7 @@ fn handing_over_makes_somebody_else_lead_at_once() {
     assert_eq!((world.leader(), world.now), (Some(id(2)), start));
     world.step(id(2), Input::TransferLeadership { to: Some(id(1)) });
     world.run_until_all_serve(millis(1_000));
-    assert_eq!(world.leader(), Some(id(3)), "a wish: the larger id votes for itself again");
+    assert_eq!(world.leader(), Some(id(3)), "the target is only a hint: the largest id wins");
     let refused = |output: &crate::support::Out| matches!(output, Output::Drop { .. });
     let mut out = Vec::new();
     let now = world.now;

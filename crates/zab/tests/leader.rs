@@ -1,4 +1,4 @@
-//! A leader and its learners' words, one at a time: discovery, each kind of synchronization, broadcast, limits.
+//! Packet-level tests of the leader: discovery, sync modes, broadcast and limits.
 
 use crate::support::single::Single;
 use crate::support::{Durable, at, entry, id, millis};
@@ -33,7 +33,7 @@ fn established() -> Single {
     single
 }
 
-/// What server 2 is sent if this is the last that it has.
+/// The packets sent to server 2 if its log ends at `last`.
 fn sync_of(last: Option<Position>, tail: usize) -> Vec<Packet> {
     let mut single = Single::new(3, 3, 0, &disk(), tail);
     single.lead_with(2, 2, last);
@@ -49,7 +49,7 @@ fn answer_fetches(single: &mut Single, disk: &Durable) {
         }
         for Fetch { reader, first, last, .. } in fetches {
             let floor = disk.log.iter().rposition(|entry| entry.position.zxid() <= first).unwrap_or(0);
-            // A piece at a time.
+            // Return small chunks.
             let entries = disk.log[floor..].iter().filter(|entry| entry.position.zxid() <= last).take(2).cloned().collect();
             single.step(Input::Fetched { reader, entries });
         }
@@ -66,10 +66,10 @@ fn a_new_epoch_is_beyond_all_that_a_quorum_has_accepted() {
         single.hear(peer, Packet::LearnerInfo { accepted, observer: false, config_version: 0 });
     }
     assert_eq!(single.zab.accepted_epoch(), 9);
-    assert_eq!(single.packets(1), [], "not before it is on this server's own disk");
+    assert_eq!(single.packets(1), [], "LEADERINFO waits for the fsync");
     single.sync();
     assert_eq!(single.packets(1), [Packet::LeaderInfo { epoch: 9 }]);
-    // -1 says that it was accepted before, and does not count; nor does a database that nobody trusts.
+    // Neither an already accepted epoch (-1) nor an untrusted database counts toward the quorum.
     single.hear(1, Packet::AckEpoch { current: None, last: Some(at(4, 1)) });
     single.hear(2, Packet::AckEpoch { current: Some(4), last: None });
     assert_eq!(single.zab.current_epoch(), 4);
@@ -100,7 +100,7 @@ fn a_better_vote_is_forgotten_once_a_quorum_follows() {
     single.lead_with(2, 4, Some(at(4, 2)));
     single.notify(1, State::Looking, Vote { epoch: 5, zxid: 0, leader: 1 }, single.zab.round());
     single.hear(2, Packet::Ack { position: at(5, 0) });
-    // Its follower has the usual time to come back.
+    // The follower gets the normal timeout to reconnect.
     single.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
     single.wait(millis(500));
     assert_eq!(single.zab.state(), State::Leading, "{:?}", single.decisions());
@@ -111,9 +111,9 @@ fn who_has_fresher_data_should_lead() {
     let mut single = Single::new(3, 3, 0, &disk(), 9);
     single.lead_with(2, 4, Some(at(4, 3)));
     assert_eq!(single.zab.state(), State::Looking);
-    let said = "stopped leading epoch 5: 2 has fresher data, epoch 4 zxid 0x400000003, mine: epoch 4 zxid 0x400000002";
+    let said = "stopped leading epoch 5: follower 2 is ahead, at epoch 4 zxid 0x400000003 (local: epoch 4 zxid 0x400000002)";
     assert!(single.decisions().contains(&said.to_owned()));
-    // Java's servers call themselves (epoch, 0) after an epoch in which nothing was written: that is no data.
+    // Java reports (epoch, 0) after an empty epoch, which does not count as newer data.
     let mut single = Single::new(3, 3, 0, &Durable::with(4, vec![entry(3, 1, "a")]), 9);
     single.lead_with(2, 4, Some(at(4, 0)));
     assert_eq!(single.packets(2), [Packet::Diff { upto: at(3, 1) }, Packet::NewLeader { epoch: 5 }]);
@@ -124,13 +124,13 @@ fn diff_for_who_has_a_part_of_the_history() {
     let newleader = [Packet::NewLeader { epoch: 5 }];
     let diff = [Packet::Diff { upto: at(4, 2) }];
     let (c, d) = (pair(4, 1, "c"), pair(4, 2, "d"));
-    // From memory, and from the disk in pieces.
+    // Cover both the in-memory tail and chunked disk reads.
     for tail in [0, 1, 9] {
-        assert_eq!(sync_of(Some(at(4, 2)), tail), packets(&[&diff, &newleader]), "nothing is missing");
+        assert_eq!(sync_of(Some(at(4, 2)), tail), packets(&[&diff, &newleader]), "learner is up to date");
         assert_eq!(sync_of(Some(at(4, 1)), tail), packets(&[&diff, &d, &newleader]));
         assert_eq!(sync_of(Some(at(2, 2)), tail), packets(&[&diff, &c, &d, &newleader]));
         assert_eq!(sync_of(Some(at(2, 1)), tail), packets(&[&diff, &pair(2, 2, "b"), &c, &d, &newleader]));
-        assert_eq!(sync_of(Some(at(3, 0)), tail), packets(&[&diff, &c, &d, &newleader]), "joined epoch 3, got nothing of it");
+        assert_eq!(sync_of(Some(at(3, 0)), tail), packets(&[&diff, &c, &d, &newleader]), "learner joined epoch 3 but has none of its entries");
     }
 }
 
@@ -145,7 +145,7 @@ fn trunc_for_who_has_what_the_leader_has_never_seen() {
     }
 }
 
-/// Server 1 came back with the first transaction of an epoch in which nobody else got any, after 3 and 2 had begun another.
+/// Server 1 rejoins with (5, 1), which no other server received, after 2 and 3 have started epoch 6.
 #[test]
 fn trunc_across_epochs_for_who_is_beyond_all_of_the_history() {
     for tail in [0, 1, 9] {
@@ -163,7 +163,7 @@ fn disk_in(epoch: u64) -> consensus::Promise {
     consensus::Promise { epoch, current: epoch, ..consensus::Promise::default() }
 }
 
-/// Somebody starts a copy of server 2, with the list that 2 had earlier. It is heard on the election port only.
+/// A clone of server 2 starts with an old server list, and reaches the leader only on the election port.
 #[test]
 fn a_copy_does_not_say_by_which_list_a_follower_goes() {
     let (present, earlier) = ([1, 2, 3].map(NodeId), [2, 4, 5].map(NodeId));
@@ -180,7 +180,7 @@ fn a_copy_does_not_say_by_which_list_a_follower_goes() {
     single.zab.hear_lists(id(2), &[Configuration::of(earlier)]);
     single.notify(2, State::Looking, Vote { leader: 2, ..single.zab.vote() }, single.zab.round());
     assert_eq!(lead_on(&mut single), State::Leading);
-    // If 2 itself was restarted with that list, its link has ended: now 2, 4 and 5 may have a leader of their own.
+    // After a disconnect, server 2 itself may have restarted with that list, so 2, 4 and 5 could elect another leader.
     single.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
     single.link(2);
     single.hear(2, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
@@ -193,21 +193,21 @@ fn a_copy_does_not_say_by_which_list_a_follower_goes() {
     }));
 }
 
-/// As Java's servers do up to 3.8.4.
+/// Java followers up to 3.8.4 do this.
 #[test]
 fn a_follower_may_acknowledge_all_that_it_was_brought_up_to_date_with() {
     let mut single = Single::new(3, 3, 0, &disk(), 9);
     single.lead_with(2, 2, Some(at(2, 1)));
     single.hear(2, Packet::Ack { position: at(2, 2) });
     single.hear(2, Packet::Ack { position: at(4, 1) });
-    assert_eq!(single.zab.established(), None, "it is NEWLEADER that counts");
+    assert_eq!(single.zab.established(), None, "only the ACK of NEWLEADER establishes the epoch");
     single.hear(2, Packet::Ack { position: at(5, 0) });
     assert_eq!(single.zab.established(), Some(5));
     single.hear(2, Packet::Ack { position: at(4, 2) });
     single.apply();
     single.hear(2, Packet::Ack { position: at(5, 0) });
     assert!(!single.disconnected(2));
-    // One that comes back while a transaction is open acknowledges that, too, perhaps before NEWLEADER: it is not told again.
+    // A rejoining follower may acknowledge an outstanding proposal before NEWLEADER, and does not repeat that ACK.
     single.propose(&["x"]);
     single.sync();
     single.link(1);
@@ -218,7 +218,7 @@ fn a_follower_may_acknowledge_all_that_it_was_brought_up_to_date_with() {
     assert!(!single.disconnected(1));
     assert_eq!(single.zab.committed(), at(5, 1));
     single.hear(1, Packet::Ack { position: at(5, 9) });
-    assert!(single.disconnected(1), "nobody has proposed that");
+    assert!(single.disconnected(1), "ACK of an unknown proposal");
 }
 
 #[test]
@@ -238,7 +238,7 @@ fn snap_for_who_cannot_cut_or_is_too_far_behind() {
         let sent: Vec<_> = single.out.iter().filter(|out| matches!(out, Output::SendSnapshot { .. })).collect();
         let message = zab::Message::Packet(Packet::Snapshot { position: at(0, 0) });
         assert_eq!(sent, [&Output::SendSnapshot { to: id(2), message }], "{last:?}, {tail}");
-        assert_eq!(single.packets(2), [], "history follows when the snapshot is through");
+        assert_eq!(single.packets(2), [], "entries wait for the snapshot transfer");
         single.step(Input::SnapshotSent { to: id(2), delivered: true });
         answer_fetches(&mut single, &disk());
         let sent = single.packets(2);
@@ -247,7 +247,7 @@ fn snap_for_who_cannot_cut_or_is_too_far_behind() {
     };
     for tail in [0, 1, 9] {
         snap(None, tail);
-        // (3,7) may have taken the place of (2,2).
+        // (3,7) may have replaced (2,2).
         snap(Some(at(3, 7)), tail);
         snap(Some(at(1, 1)), tail);
     }
@@ -260,7 +260,7 @@ fn an_epoch_is_established_once_a_quorum_has_its_history() {
     assert_eq!(single.zab.next(), None);
     single.hear(2, Packet::Ack { position: at(5, 0) });
     assert!(single.decisions().contains(&"leads epoch 5: 2 of 3 have its history up to 0x400000002".to_owned()));
-    assert_eq!(single.zab.next(), None, "its own machine has to apply it first");
+    assert_eq!(single.zab.next(), None, "the leader must apply its history first");
     assert_eq!(single.apply(), [at(2, 1), at(2, 2), at(4, 1), at(4, 2)]);
     assert_eq!(single.zab.next(), Some(at(5, 1)));
     assert!(single.zab.serving());
@@ -272,11 +272,11 @@ fn an_epoch_is_established_once_a_quorum_has_its_history() {
 fn a_proposal_is_committed_once_a_quorum_has_it_on_disk() {
     let mut single = established();
     single.propose(&["x", "y"]);
-    assert_eq!(single.writes.len(), 1, "written as one");
+    assert_eq!(single.writes.len(), 1, "the batch is one write");
     let proposals = [Packet::Proposal { entry: entry(5, 1, "x") }, Packet::Proposal { entry: entry(5, 2, "y") }];
     assert_eq!(single.packets(2), proposals);
     single.hear(2, Packet::Ack { position: at(5, 1) });
-    assert_eq!(single.zab.committed(), at(4, 2), "its own disk has not written yet");
+    assert_eq!(single.zab.committed(), at(4, 2), "the leader has not synced yet");
     single.sync();
     assert_eq!(single.packets(2), [Packet::Commit { position: at(5, 1) }]);
     assert_eq!(single.apply(), [at(5, 1)]);
@@ -309,7 +309,7 @@ fn who_comes_late_gets_what_is_committed_as_such_and_what_is_open_if_it_votes() 
 
 #[test]
 fn what_was_acknowledged_over_a_link_that_broke_does_not_count() {
-    // It may be told to cut it before it has it again.
+    // On reconnecting, the follower may have to truncate the acknowledged entry.
     let mut single = established();
     single.propose(&["x"]);
     single.hear(2, Packet::Ack { position: at(5, 1) });
@@ -319,13 +319,13 @@ fn what_was_acknowledged_over_a_link_that_broke_does_not_count() {
     single.link(2);
     single.hear(2, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
     single.hear(2, Packet::AckEpoch { current: None, last: Some(at(5, 1)) });
-    // It would have to cut the first of the epoch, and may not have what is before it.
+    // TRUNC would remove the epoch's first entry, and the follower may lack the preceding one.
     assert!(single.out.iter().any(|out| matches!(out, Output::SendSnapshot { .. })));
 }
 
 #[test]
 fn a_snapshot_whose_link_broke_is_sent_again() {
-    // Nobody tells what became of the first: nothing of a connection is told after its end.
+    // The first transfer gets no `SnapshotSent`: the driver reports nothing for a closed connection.
     let mut single = established();
     for _ in 0..2 {
         single.link(1);
@@ -401,7 +401,7 @@ fn a_leader_asks_for_signs_of_life_twice_a_tick_and_counts_them_once() {
     }
     assert_eq!(single.zab.state(), State::Looking);
     let decisions = single.decisions();
-    assert!(decisions.contains(&"closed the link of 2: heard nothing for 10.0 s".to_owned()), "{decisions:?}");
+    assert!(decisions.contains(&"disconnected learner 2: heard nothing for 10.0 s".to_owned()), "{decisions:?}");
     assert!(decisions.iter().any(|said| said.starts_with("stopped leading epoch 5: heard from 1 of 3 for ")), "{decisions:?}");
 }
 
@@ -433,7 +433,7 @@ fn a_follower_that_does_not_acknowledge_is_dismissed() {
         single.hear(2, Packet::Ping { last: at(5, 1), touched: vec![] });
     }
     assert!(single.disconnected(2));
-    assert!(single.decisions().contains(&"closed the link of 2: it has not acknowledged 0x500000001 for 10.0 s".to_owned()));
+    assert!(single.decisions().contains(&"disconnected learner 2: proposal 0x500000001 unacknowledged for 10.0 s".to_owned()));
 }
 
 #[test]
@@ -490,12 +490,12 @@ fn zxids_are_used_up_and_a_new_epoch_begins() {
     single.propose(&["x", "y"]);
     assert_eq!(single.zab.next(), None);
     single.sync();
-    assert_eq!(single.zab.state(), State::Leading, "what was proposed is committed first");
+    assert_eq!(single.zab.state(), State::Leading, "outstanding proposals are committed first");
     single.hear(2, Packet::Ack { position: at(5, 2) });
     single.wait(millis(0));
     assert_eq!(single.zab.state(), State::Looking);
     assert!(
-        single.decisions().contains(&"stopped leading epoch 5: the zxids of its epoch are used up at 0x500000002".to_owned())
+        single.decisions().contains(&"stopped leading epoch 5: zxid counter exhausted at 0x500000002".to_owned())
     );
 }
 
@@ -506,7 +506,7 @@ fn a_leader_that_hands_over_votes_for_its_heir() {
     single.sync();
     single.hear(2, Packet::Ack { position: at(5, 1) });
     single.step(Input::TransferLeadership { to: None });
-    assert_eq!(single.zab.state(), State::Leading, "without it 2 would have nobody to lead");
+    assert_eq!(single.zab.state(), State::Leading, "the other voters have no quorum");
     single.step(Input::TransferLeadership { to: Some(id(2)) });
     assert!(single.disconnected(2));
     let vote = Vote { epoch: 5, zxid: 0x5_0000_0001, leader: 2 };
@@ -514,11 +514,11 @@ fn a_leader_that_hands_over_votes_for_its_heir() {
     single.notify(2, State::Looking, vote, single.zab.round());
     single.wait(millis(200));
     assert_eq!(single.zab.leader(), Some(id(2)));
-    // Only once: if that comes to nothing, it stands again.
+    // If the transfer fails, the former leader votes for itself in the next election.
     single.link(2);
     single.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
     single.wait(millis(2_000));
-    assert_eq!(single.notifications(1).last().expect("it looks").vote.leader, 3);
+    assert_eq!(single.notifications(1).last().expect("a new election started").vote.leader, 3);
 }
 
 #[test]
@@ -528,7 +528,7 @@ fn who_comes_too_early_waits_and_who_is_mistaken_is_turned_away() {
     single.link(2);
     single.hear(2, info.clone());
     single.elect_me();
-    assert_eq!(single.zab.accepted_epoch(), 5, "it was waiting");
+    assert_eq!(single.zab.accepted_epoch(), 5, "the early learner counts toward the quorum");
 
     let mut single = Single::new(3, 3, 0, &disk(), 9);
     single.link(2);
@@ -562,13 +562,14 @@ fn the_machine_is_fed_from_the_disk_where_memory_does_not_reach_back() {
 
 #[test]
 fn a_budget_that_is_used_up_by_what_is_known_already_grows() {
-    // The answer begins with the last entry that is known; where that fills the budget alone, nothing new came, but more is there.
+    // A fetch starts at the last known entry. If that entry fills the budget, the result has nothing new although more entries
+    // exist.
     let mut single = Single::new(3, 3, 0, &disk(), 0);
     single.lead_with(2, 4, Some(at(4, 2)));
     single.hear(2, Packet::Ack { position: at(5, 0) });
     single.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log[..1].to_vec() });
     single.apply();
-    let budget = single.fetches().last().expect("it goes on").budget;
+    let budget = single.fetches().last().expect("another fetch is pending").budget;
     single.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log[..1].to_vec() });
     assert_eq!(single.apply(), []);
     let fetches = single.fetches();

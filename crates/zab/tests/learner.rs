@@ -1,4 +1,4 @@
-//! A learner and its leader's words, one at a time: discovery, each kind of synchronization, broadcast.
+//! Packet-level tests of a learner: discovery, sync modes and broadcast.
 
 use crate::support::single::Single;
 use crate::support::{Durable, at, entry, millis};
@@ -39,15 +39,15 @@ fn an_epoch_that_was_accepted_before_is_acknowledged_with_minus_one_and_an_older
     single.follow(3);
     single.hear(3, Packet::LeaderInfo { epoch: 3 });
     assert_eq!(single.zab.state(), State::Looking);
-    assert!(single.decisions().contains(&"left 3: it leads epoch 3, and this server has accepted 4".to_owned()));
+    assert!(single.decisions().contains(&"left 3: leader's epoch 3 is below the accepted epoch 4".to_owned()));
 }
 
-/// A copy of this server, with another list, may speak in its name at any time: also later, when nobody else has another list.
+/// A clone may report a different list under this server's id at any time, even when all real servers agree.
 #[test]
 fn a_leader_is_told_by_which_list_its_follower_goes() {
     let mut single = Single::new(1, 3, 0, &disk(), 9);
     single.follow(3);
-    assert_eq!(single.notifications(3), [], "a copy gets this far, too");
+    assert_eq!(single.notifications(3), [], "a clone could also reach this stage");
     single.hear(3, Packet::LeaderInfo { epoch: 5 });
     let said = Notification { state: State::Following, vote: single.zab.vote(), round: single.zab.round() };
     assert_eq!(single.notifications(3), [said]);
@@ -60,29 +60,29 @@ fn diff_continues_the_log_and_newleader_waits_for_the_disk() {
     single.hear(3, Packet::Diff { upto: at(4, 3) });
     single.hear(3, Packet::Proposal { entry: entry(4, 3, "d") });
     single.hear(3, Packet::Commit { position: at(4, 3) });
-    // One that is not committed yet.
+    // An uncommitted proposal.
     single.hear(3, Packet::Proposal { entry: entry(5, 1, "e") });
     single.hear(3, Packet::NewLeader { epoch: 5 });
-    assert_eq!(epochs(&single), [None, None, Some((5, 5))], "the log, then currentEpoch");
-    assert_eq!(single.packets(3), [], "nothing is acknowledged before it is on disk");
+    assert_eq!(epochs(&single), [None, None, Some((5, 5))], "the log is written before currentEpoch");
+    assert_eq!(single.packets(3), [], "the ACK waits for the fsync");
     single.sync();
     assert_eq!(single.packets(3), [Packet::Ack { position: at(5, 0) }]);
-    assert_eq!(single.apply(), [], "history is not state until a quorum has it");
+    assert_eq!(single.apply(), [], "nothing is applied before UPTODATE");
     assert!(!single.zab.serving());
 
     single.hear(3, Packet::UpToDate);
     let (again, open) = (Packet::Ack { position: at(5, 0) }, Packet::Ack { position: at(5, 1) });
-    assert_eq!(single.packets(3), [again, open], "acknowledged again, then what was open");
+    assert_eq!(single.packets(3), [again, open], "ACK of UPTODATE, then of the outstanding proposal");
     assert_eq!(single.apply(), [at(3, 1), at(4, 1), at(4, 2), at(4, 3)]);
     assert!(single.zab.serving());
-    assert_eq!(single.zab.vote().epoch, 5, "late joiners hear of the new epoch (ZOOKEEPER-1732)");
+    assert_eq!(single.zab.vote().epoch, 5, "notifications report the new epoch (ZOOKEEPER-1732)");
 
     single.hear(3, Packet::Commit { position: at(5, 1) });
     single.hear(3, Packet::Proposal { entry: entry(5, 2, "f") });
     assert_eq!(single.packets(3), []);
     single.sync();
     assert_eq!(single.packets(3), [Packet::Ack { position: at(5, 2) }]);
-    assert_eq!(single.apply(), [at(5, 1)], "proposed is not committed");
+    assert_eq!(single.apply(), [at(5, 1)], "uncommitted proposals are not applied");
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn trunc_cuts_the_log() {
     let mut single = Single::new(1, 3, 0, &disk(), 9);
     single.follow_in(3, 5);
     single.hear(3, Packet::Truncate { to: at(4, 1) });
-    let cut = single.writes[0].append.clone().expect("the log is cut");
+    let cut = single.writes[0].append.clone().expect("the write truncates the log");
     assert_eq!((cut.after, cut.entries), (at(4, 1), vec![]));
     single.hear(3, Packet::Proposal { entry: entry(5, 1, "x") });
     single.hear(3, Packet::Commit { position: at(5, 1) });
@@ -106,7 +106,7 @@ fn snap_comes_into_force_with_what_is_committed_after_it() {
     single.follow_in(3, 5);
     let message = Message::Packet(Packet::Snapshot { position: at(4, 7) });
     single.step(Input::SnapshotArrived { from: crate::support::id(3), message });
-    // Java forwards from before it wrote the snapshot: what that holds comes once more.
+    // Java starts forwarding before it serializes the snapshot, so entries in the snapshot arrive again.
     single.hear(3, Packet::Proposal { entry: entry(4, 7, "g") });
     single.hear(3, Packet::Commit { position: at(4, 7) });
     single.hear(3, Packet::Proposal { entry: entry(4, 8, "h") });
@@ -118,14 +118,14 @@ fn snap_comes_into_force_with_what_is_committed_after_it() {
     assert_eq!((snapshot.position, entries), (at(4, 7), &vec![entry(4, 8, "h")]));
     assert!(single.writes.is_empty());
     single.install(at(4, 8));
-    assert_eq!(single.writes[0].append.as_ref().expect("what is open").entries, [entry(5, 1, "i")]);
+    assert_eq!(single.writes[0].append.as_ref().expect("the uncommitted entry is appended").entries, [entry(5, 1, "i")]);
     assert_eq!(single.packets(3), []);
     single.sync();
     assert_eq!(single.packets(3), [Packet::Ack { position: at(5, 0) }]);
     single.hear(3, Packet::UpToDate);
     single.out.clear();
     single.hear(3, Packet::Commit { position: at(5, 1) });
-    assert_eq!(single.apply(), [at(5, 1)], "the snapshot holds the rest");
+    assert_eq!(single.apply(), [at(5, 1)], "earlier entries are in the snapshot");
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn what_is_applied_cannot_be_cut_so_a_snapshot_is_asked_for() {
     single.follow_in(3, 5);
     single.hear(3, Packet::Truncate { to: at(4, 1) });
     assert!(single.disconnected(3));
-    assert_eq!(single.zab.leader(), Some(crate::support::id(3)), "it stays with its leader");
+    assert_eq!(single.zab.leader(), Some(crate::support::id(3)), "the leader is unchanged");
     single.out.clear();
     single.wait(millis(100));
     assert!(single.out.contains(&Output::Connect { peer: crate::support::id(3), link: LinkKind::Quorum }));
@@ -177,7 +177,7 @@ fn an_observer_is_informed_and_acknowledges_nothing() {
     single.packets(3);
     assert_eq!(single.apply().len(), 3);
     single.hear(3, Packet::Inform { entry: entry(5, 1, "x") });
-    assert_eq!(single.apply(), [], "not before it is in its own log");
+    assert_eq!(single.apply(), [], "apply waits for the fsync");
     single.sync();
     assert_eq!(single.apply(), [at(5, 1)]);
     assert_eq!(single.packets(3), []);
@@ -186,7 +186,7 @@ fn an_observer_is_informed_and_acknowledges_nothing() {
 
 #[test]
 fn a_learner_whose_disk_hangs_serves_no_more_until_it_answers() {
-    // Server 3 is a voter here, server 4 an observer, whose acknowledgements nobody would miss.
+    // Server 1 is a voter. Server 4 is an observer, whose stall the leader cannot detect from missing ACKs.
     for (me, inform) in [(1, false), (4, true)] {
         let mut single = Single::new(me, 3, 1, &disk(), 9);
         single.follow_in(3, 5);
@@ -206,7 +206,7 @@ fn a_learner_whose_disk_hangs_serves_no_more_until_it_answers() {
         assert!(single.disconnected(3));
         assert!(single.decisions().contains(&"left 3: its own log write has been open for 10.0 s".to_owned()));
         single.wait(millis(1_000));
-        assert_eq!(single.notifications(2), [], "it looks for nobody whom it could not follow");
+        assert_eq!(single.notifications(2), [], "no election during a disk stall");
         single.sync();
         assert_eq!(single.notifications(2).len(), 1);
     }
@@ -246,7 +246,7 @@ fn nonsense_costs_the_link() {
     }
 }
 
-/// Java's leader proposes an error in the place of a request that it could not read, under the zxid that it gave last.
+/// A Java leader proposes an unparsable request as an error transaction that reuses the last zxid.
 #[test]
 fn a_proposal_under_the_last_zxid_is_acknowledged_again_and_changes_nothing() {
     let mut single = Single::new(1, 3, 0, &disk(), 9);
@@ -258,7 +258,7 @@ fn a_proposal_under_the_last_zxid_is_acknowledged_again_and_changes_nothing() {
     single.hear(3, Packet::UpToDate);
     single.packets(3);
     assert_eq!(single.apply(), [at(3, 1), at(4, 1), at(4, 2)]);
-    // Where it gave none yet in its epoch, that is the epoch's beginning. It has no COMMIT.
+    // Before the epoch's first transaction, that zxid is (epoch, 0), which gets no COMMIT.
     for (epoch, index, data) in [(5, 0, "unreadable"), (5, 1, "x"), (5, 1, "unreadable"), (5, 2, "y")] {
         single.hear(3, Packet::Proposal { entry: entry(epoch, index, data) });
         single.sync();
@@ -301,7 +301,7 @@ fn a_leader_that_does_not_listen_yet_is_tried_five_times() {
     single.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Lost });
     let vote = single.zab.vote();
     let round = single.zab.round();
-    assert_eq!(single.zab.state(), State::Looking, "a link that stood is left at once");
+    assert_eq!(single.zab.state(), State::Looking, "losing an established connection starts an election");
     let vote = zab::Vote { epoch: 9, ..vote };
     for voter in [2, 3] {
         single.notify(voter, State::Looking, vote, round);
@@ -324,7 +324,7 @@ fn pings_are_answered_with_the_sessions_heard_from() {
     single.hear(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     single.hear(3, Packet::NewLeader { epoch: 5 });
     single.hear(3, Packet::Ping { last: at(5, 0), touched: vec![] });
-    assert_eq!(single.packets(3), [], "the leader expects an ACK and nothing else");
+    assert_eq!(single.packets(3), [], "no ping reply before UPTODATE");
     single.sync();
     single.hear(3, Packet::UpToDate);
     single.packets(3);
@@ -336,11 +336,11 @@ fn pings_are_answered_with_the_sessions_heard_from() {
     single.hear(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     assert_eq!(single.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![] }]);
 
-    // A driver collects its sessions after the answer has left.
+    // The driver collects touched sessions after the reply was sent.
     single.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000)]) });
     assert_eq!(single.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000)] }]);
     single.step(Input::Tell { to: leader, note: touched(vec![(9, 6_000)]) });
-    assert_eq!(single.packets(3), [], "a ping gets two answers at most");
+    assert_eq!(single.packets(3), [], "at most two replies per ping");
 }
 
 #[test]
@@ -371,7 +371,7 @@ fn a_read_waits_for_its_sync_and_for_what_came_before_it() {
     assert!(single.out.contains(&Output::Drop { what: Dropped::Read(ReadId(3)), reason: DropReason::LeaderChanged }));
 }
 
-/// 2 follows 3, which leads: both say so whenever they are asked.
+/// Replies to pending notifications as leader 3 and its follower 2.
 fn answer(single: &mut Single) {
     let vote = zab::Vote { epoch: 5, zxid: at(4, 2).zxid() as i64, leader: 3 };
     for (voter, state) in [(2, State::Following), (3, State::Leading)] {
@@ -401,7 +401,7 @@ fn a_leader_that_turns_it_away_is_asked_again_once_a_second_and_no_election_wait
     assert!((10..=18).contains(&attempts.len()), "{attempts:?}");
     assert!(attempts.windows(2).skip(8).all(|pair| pair[1] - pair[0] >= 1000), "{attempts:?}");
 
-    // 3 is dead: 2 looks for a leader, too, and the two agree at once.
+    // Leader 3 crashes. The election with server 2 completes immediately, despite the backoff.
     single.out.clear();
     single.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Election, how: LinkLoss::Refused });
     let (vote, round) = (zab::Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 2 }, single.zab.round() + 1);

@@ -1,4 +1,4 @@
-//! Fast Leader Election and Zab from outside: packet by packet, whole ensembles, noise.
+//! Black-box tests of Fast Leader Election and Zab: single packets, whole ensembles and fuzzing.
 
 mod chaos;
 mod election;

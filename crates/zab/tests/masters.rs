@@ -1,4 +1,5 @@
-//! A follower that serves observers, and an observer that looks for one, a packet at a time. 1 to 3 vote, 3 leads epoch 5; 4 and 5 observe.
+//! Packet-level tests of observer masters and master selection. Servers 1 to 3 are voters, 3 leads epoch 5, and 4 and 5 are
+//! observers.
 
 use crate::support::single::Single;
 use crate::support::{Durable, at, entry, id, millis};
@@ -18,7 +19,7 @@ fn server(me: u64, voters: u64, durable: &Durable, setup: fn(&mut Config, &mut O
     single
 }
 
-/// Server 1 serves. (4, 1) and (5, 1) are committed, (5, 2) is only proposed.
+/// Server 1 as a serving follower. (4, 1) and (5, 1) are committed; (5, 2) is outstanding.
 fn follower(setup: fn(&mut Config, &mut ObserverConfig)) -> Single {
     let mut single = server(1, 3, &Durable::with(4, vec![entry(4, 1, "a")]), setup);
     single.follow_in(LEADER, 5);
@@ -30,7 +31,7 @@ fn follower(setup: fn(&mut Config, &mut ObserverConfig)) -> Single {
     single.hear(LEADER, Packet::Proposal { entry: entry(5, 2, "x") });
     single.sync();
     single.apply();
-    // Without room in memory they are read back.
+    // Evicted entries are fetched from disk.
     for fetch in single.fetches() {
         single.step(Input::Fetched { reader: fetch.reader, entries: vec![entry(4, 1, "a"), entry(5, 1, "x")] });
     }
@@ -44,7 +45,7 @@ fn commit(single: &mut Single, index: u64) {
     single.hear(LEADER, Packet::Commit { position: at(5, index) });
 }
 
-/// An observer comes that has `last`. Returns what it is sent after LEADERINFO.
+/// Connects an observer whose log ends at `last`. Returns the packets sent to it after LEADERINFO.
 fn come(single: &mut Single, observer: u64, last: Position) -> Vec<Packet> {
     single.link(observer);
     single.hear(observer, Packet::LearnerInfo { accepted: 4, observer: true, config_version: 0 });
@@ -132,7 +133,7 @@ fn requests_go_on_to_the_leader_and_each_answer_to_whoever_asked() {
     }
     let asked = single.packets(LEADER);
     assert_eq!((&asked[0], asked.len()), (&request, 7));
-    // 5 has connected anew, and waits for nothing.
+    // Observer 5 reconnects, which invalidates its pending requests.
     serve(&mut single, 5);
     for valid in [true, true] {
         single.hear(LEADER, Packet::Sync);
@@ -147,7 +148,7 @@ fn requests_go_on_to_the_leader_and_each_answer_to_whoever_asked() {
     assert_eq!(single.packets(4), [Packet::Inform { entry: entry(5, 2, "x") }, Packet::Sync, answer(false)]);
 }
 
-/// A leader that stood still ends sessions half a tick after it is back, which is when its second ping leaves.
+/// After a pause, the leader resumes session expiry within half a tick, when it sends its second ping.
 #[test]
 fn the_leader_hears_of_an_observers_sessions_at_once_although_another_is_silent() {
     let mut single = follower(|_, _| {});
@@ -176,7 +177,7 @@ fn observers_that_are_slow_or_silent_are_let_go_and_all_when_the_leader_is_lost(
         single.wait(millis(5_000));
         single.hear(LEADER, ping(at(5, 4), &[]));
     }
-    assert!(single.decisions().contains(&"closed the link of 4: heard nothing for 10.0 s".to_owned()));
+    assert!(single.decisions().contains(&"disconnected learner 4: heard nothing for 10.0 s".to_owned()));
 
     let mut single = follower(|_, _| {});
     serve(&mut single, 4);
@@ -191,13 +192,13 @@ fn a_follower_that_stood_still_does_not_blame_its_observers() {
     single.wait(millis(30_000));
     single.hear(LEADER, ping(at(5, 2), &[]));
     assert!(!single.disconnected(4));
-    // It has half of its time anew, and no more.
+    // The extension is only half a timeout.
     single.wait(millis(5_000));
     single.hear(LEADER, ping(at(5, 2), &[]));
     assert!(single.disconnected(4) && single.zab.is_observer_master());
 }
 
-/// An observer hears who leads. Returns whom it connects to at once.
+/// Announces the leader to an observer. Returns the peer that it connects to immediately, if any.
 fn join(single: &mut Single) -> Option<u64> {
     while single.zab.state() == State::Looking {
         single.out.clear();
@@ -211,9 +212,9 @@ fn join(single: &mut Single) -> Option<u64> {
     single.out.iter().find_map(|out| if let Output::Connect { peer, .. } = out { Some(peer.0) } else { None })
 }
 
-/// The same, and is turned away there.
+/// Like `join`, but the peer closes the connection.
 fn try_in_vain(single: &mut Single) -> u64 {
-    let peer = join(single).expect("it connects");
+    let peer = join(single).expect("observer connects");
     assert_eq!(single.zab.observer_master(), (peer != LEADER).then_some(id(peer)));
     single.link(peer);
     single.step(Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, how: LinkLoss::Lost });
@@ -228,10 +229,10 @@ fn an_observer_tries_each_follower_in_turn_and_the_leader_only_after_init_limit(
     assert!(tried.chunks(2).all(|round| round == [1, 2] || round == [2, 1]), "{tried:?}");
     assert!((millis(20_000)..millis(24_000)).contains(&single.now.since(began)), "{}", single.now);
 
-    // A long time without a leader is no reason to go there.
+    // Time without a leader does not trigger the fallback to the leader.
     single.wait(millis(20_000));
     assert!((0..4).all(|_| try_in_vain(&mut single) != LEADER));
-    assert_eq!(try_in_vain(&mut server(4, 1, &Durable::default(), |_, _| {})), LEADER, "there is no follower");
+    assert_eq!(try_in_vain(&mut server(4, 1, &Durable::default(), |_, _| {})), LEADER, "falls back to the leader without followers");
 }
 
 #[test]
@@ -249,7 +250,7 @@ fn an_observer_waits_before_it_connects_to_the_leader_if_it_is_told_to() {
 #[test]
 fn an_observer_leaves_a_follower_of_java_that_lags_and_would_cut_its_log() {
     let mut single = server(4, 3, &Durable::with(5, vec![entry(5, 1, "a"), entry(5, 2, "b")]), |_, _| {});
-    let master = join(&mut single).expect("it connects");
+    let master = join(&mut single).expect("observer connects");
     single.link(master);
     single.hear(master, Packet::LeaderInfo { epoch: 5 });
     single.step(Input::Receive { from: id(master), message: Message::Packet(Packet::Truncate { to: at(5, 1) }) });

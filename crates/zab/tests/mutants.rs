@@ -1,4 +1,4 @@
-//! The proof of the search: known mistakes, put back one at a time, are found.
+//! Mutation tests: the randomized search must detect each injected bug.
 
 use crate::support::search::{quick, run};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,9 +9,9 @@ fn found(setup: fn(&mut Config)) {
         let result = catch_unwind(AssertUnwindSafe(|| drop(run(seed, setup))));
         result.err().map(|panic| (seed, panic.downcast_ref::<String>().cloned().unwrap_or_default()))
     });
-    let (seed, why) = caught.expect("500 seeds do not find it");
+    let (seed, why) = caught.expect("mutant is detected within 500 seeds");
     println!("seed {seed}: {why}");
-    assert!(why.contains("seed"), "found by a crash and not by an invariant: {why}");
+    assert!(why.contains("seed"), "expected an invariant violation, got another panic: {why}");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Whatever peers say, in whatever order: a server's state stays whole ([`zab::Zab::check`], after every step), its disk can follow,
-//! and it goes on. Nothing else is asked of it; the cluster around it makes no sense.
+//! Fuzzes one server with arbitrary peer messages. Its invariants must hold ([`zab::Zab::check`], after every step), its writes
+//! must be valid, and it must keep running. Cluster-wide properties are not checked.
 
 use bytes::Bytes;
 use consensus::{
@@ -18,10 +18,10 @@ struct Server {
     promise: Promise,
     snapshot: Position,
     log: Vec<Entry>,
-    /// What the driver owes, in order.
+    /// Pending driver work, in order.
     writes: VecDeque<Persist>,
     owed: VecDeque<Input<Message>>,
-    /// What the last snapshot that arrived stands for.
+    /// Position of the last received snapshot.
     arrived: Option<Position>,
     reads: u64,
     seed: u64,
@@ -81,8 +81,8 @@ impl Server {
         let mut out = Vec::new();
         self.zab.step(self.now, input, &mut out);
         let after = (self.zab.accepted_epoch(), self.zab.current_epoch(), self.zab.round());
-        assert!(before.0 <= after.0 && before.1 <= after.1, "seed {}: epochs went back", self.seed);
-        assert!(self.zab.deadline() > self.now, "seed {}: it would spin", self.seed);
+        assert!(before.0 <= after.0 && before.1 <= after.1, "seed {}: epoch decreased", self.seed);
+        assert!(self.zab.deadline() > self.now, "seed {}: deadline is not in the future", self.seed);
         for output in out {
             self.carry_out(output);
         }
@@ -92,7 +92,7 @@ impl Server {
         match output {
             Output::Persist(persist) => self.writes.push_back(persist),
             Output::Apply { entries } => {
-                let position = entries.last().expect("something to apply").position;
+                let position = entries.last().expect("Apply is not empty").position;
                 assert!(entries[0].position > self.zab.applied(), "seed {}", self.seed);
                 self.owed.push_back(Input::Applied { position });
             }
@@ -114,7 +114,7 @@ impl Server {
                 self.owed.push_back(Input::Installed { snapshot: Snapshot { position, configuration } });
             }
             Output::Send { to, .. } => {
-                assert!(to != NodeId(1) && to.0 < 10, "seed {}: sends to {to}", self.seed);
+                assert!(to != NodeId(1) && to.0 < 10, "seed {}: invalid recipient {to}", self.seed);
             }
             Output::Explain(decision) => assert!(!decision.to_string().is_empty()),
             _ => {}
@@ -125,7 +125,7 @@ impl Server {
         NodeId(2 + self.chance.below(7))
     }
 
-    /// Whom it is likely to listen to.
+    /// A random peer, biased toward the leader or a connected learner.
     fn familiar(&mut self) -> NodeId {
         let learners: Vec<NodeId> = self.zab.learners().map(|(id, _)| id).collect();
         match self.zab.leader() {
@@ -135,7 +135,7 @@ impl Server {
         }
     }
 
-    /// A number near `near`, or at an end.
+    /// A number close to `near`, or a boundary value.
     fn number(&mut self, near: u64) -> u64 {
         match self.chance.below(30) {
             0 => 0,
@@ -284,7 +284,7 @@ impl Server {
                 let (from, packet) = (self.familiar(), self.packet());
                 let message = Message::Packet(packet);
                 if let Message::Packet(Packet::Snapshot { position }) = message {
-                    // One that is in force or being installed is not overwritten by the next.
+                    // A new snapshot does not overwrite one that is installed or being installed.
                     self.arrived = Some(position);
                     self.step(Input::SnapshotArrived { from, message });
                 } else {
@@ -311,7 +311,7 @@ impl Server {
     fn pay(&mut self) {
         match self.owed.pop_front() {
             Some(Input::Installed { snapshot }) => {
-                // What was to be persisted before it comes first.
+                // Earlier writes complete first.
                 while !self.writes.is_empty() {
                     self.sync();
                 }
@@ -325,7 +325,7 @@ impl Server {
         }
     }
 
-    /// Noise alone elects nobody and brings nobody up to date.
+    /// Sends valid messages, since random input alone would never complete an election or a sync.
     fn help(&mut self) {
         while !self.writes.is_empty() {
             self.sync();
@@ -357,7 +357,7 @@ impl Server {
                 }
             }
             State::Following | State::Observing => {
-                let leader = self.zab.leader().expect("it follows");
+                let leader = self.zab.leader().expect("a learner has a leader");
                 self.step(Input::Connected { peer: leader, link: LinkKind::Quorum, incarnation: 0 });
                 let epoch = epoch + 1;
                 let last = self.zab.last();
@@ -398,6 +398,6 @@ fn a_server_stays_whole_whatever_it_is_told() {
             obeyed += u64::from(server.zab.serving() && server.zab.established().is_none());
         }
     }
-    assert!(led > 0 && obeyed > 0, "noise came nowhere: led {led}, obeyed {obeyed}");
+    assert!(led > 0 && obeyed > 0, "insufficient coverage: {led} steps as leader, {obeyed} as learner");
     println!("led for {led} steps, served as a learner for {obeyed}");
 }

@@ -1,23 +1,23 @@
-//! A disk: what survives a crash.
+//! A simulated disk.
 
 use consensus::{Append, Entry, Persist, Position, Promise};
 use zab::Recovered;
 
-/// What a state machine holds: everything that was applied to it.
+/// The test state machine: a list of all applied entries.
 pub type State = Vec<Entry>;
 
-/// What survives a crash.
+/// The state that survives a crash.
 #[derive(Clone, Debug, Default)]
 pub struct Durable {
     pub promise: Promise,
     pub log: Vec<Entry>,
     pub snapshot: (Position, State),
-    /// An empty database that may not be trusted.
+    /// Whether the database is empty and may have lost data.
     pub untrusted: bool,
 }
 
 impl Durable {
-    /// A disk whose log holds these, in the epochs in which they were written.
+    /// A disk with the given log, and both epochs set to `current`.
     pub fn with(current: u64, log: Vec<Entry>) -> Durable {
         let promise = Promise { epoch: current, current, ..Promise::default() };
         Durable { promise, log, ..Durable::default() }
@@ -27,7 +27,7 @@ impl Durable {
         self.log.last().map_or(self.snapshot.0, |entry| entry.position.max(self.snapshot.0))
     }
 
-    /// Everything, from the beginning.
+    /// All entries, including those in the snapshot.
     pub fn history(&self) -> Vec<Entry> {
         let (position, state) = &self.snapshot;
         state.iter().chain(self.log.iter().filter(|entry| entry.position > *position)).cloned().collect()
@@ -48,13 +48,13 @@ impl Durable {
     }
 
     pub fn write(&mut self, persist: &Persist) {
-        // The log comes before the promise; a crash may come between, see `tear`.
+        // The log is written before the hard state. `Simulation::crash` can tear the write between them.
         if let Some(append) = &persist.append {
             self.append(append, append.entries.len());
         }
         if let Some(promise) = persist.promise {
-            assert!(promise.epoch >= self.promise.epoch, "acceptedEpoch went back");
-            assert!(promise.current >= self.promise.current, "currentEpoch went back");
+            assert!(promise.epoch >= self.promise.epoch, "acceptedEpoch decreased");
+            assert!(promise.current >= self.promise.current, "currentEpoch decreased");
             self.promise = promise;
         }
     }
@@ -62,7 +62,7 @@ impl Durable {
     pub fn append(&mut self, append: &Append, count: usize) {
         self.log.retain(|entry| entry.position <= append.after);
         assert!(append.after <= self.last() || append.entries.is_empty(), "a gap in the log: {append:?} after {}", self.last());
-        assert_eq!(self.last(), append.after, "the log does not end where it is to be continued");
+        assert_eq!(self.last(), append.after, "append does not start at the end of the log");
         self.log.extend(append.entries[..count].iter().cloned());
     }
 }

@@ -1,11 +1,11 @@
-//! What must never happen.
+//! Cluster-wide safety invariants.
 
 use super::World;
 use consensus::{Consensus as _, Entry, NodeId};
 use zab::Packet;
 
 impl World {
-    /// What a packet promises is on disk when it leaves.
+    /// Checks that the state a packet acknowledges is durable before the packet is sent.
     pub fn check_promises(&self, node: NodeId, packet: &Packet) {
         let disk = &self.disks[&node];
         let kept = match *packet {
@@ -15,10 +15,10 @@ impl World {
             Packet::Ack { position } => disk.last() >= position,
             _ => true,
         };
-        assert!(kept, "{}: {node} says {packet:?} before it is on its disk", self.label);
+        assert!(kept, "{}: {node} sent {packet:?} before the fsync", self.label);
     }
 
-    /// The whole history of a server: what its disk holds once all that was asked for is written.
+    /// A server's full history, including pending writes.
     pub fn history_of(&self, node: NodeId) -> Vec<Entry> {
         let mut disk = self.disks[&node].clone();
         for persist in &self.nodes[&node].writes {
@@ -27,12 +27,12 @@ impl World {
         disk.history()
     }
 
-    /// The invariants of one server against what is known of all.
+    /// Checks one server against the global state.
     pub fn observe(&mut self, node: NodeId) {
         let Some(state) = self.nodes.get(&node) else { return };
         let zab = &state.zab;
         if let Some(epoch) = zab.established() {
-            // One established leader an epoch, ever.
+            // Each epoch has at most one established leader.
             let first = *self.leaders.entry(epoch).or_insert(node);
             assert_eq!(first, node, "{}: epoch {epoch} has two leaders", self.label);
             let committed = zab.committed();
@@ -42,14 +42,14 @@ impl World {
                 self.extend_ghost(node, &committed);
             }
         }
-        // What a server serves from is a prefix of what is committed.
+        // A serving server's state is a prefix of the committed log.
         let state = &self.nodes[&node];
         if state.zab.serving() {
             let known = self.ghost.len().min(state.machine.len());
             assert_eq!(
                 state.machine.last(),
                 state.machine.len().checked_sub(1).and_then(|last| self.ghost.get(last)),
-                "{}: {node} serves what was not committed ({known})",
+                "{}: {node} serves uncommitted data ({known})",
                 self.label
             );
         }
@@ -58,7 +58,7 @@ impl World {
     pub fn extend_ghost(&mut self, node: NodeId, committed: &[Entry]) {
         assert!(
             committed.len() >= self.ghost.len() && committed[..self.ghost.len()] == self.ghost[..],
-            "{}: {node} has lost or changed what was committed:\n{:?}\n{:?}",
+            "{}: {node} lost or changed committed entries:\n{:?}\n{:?}",
             self.label,
             committed.iter().map(|entry| entry.position).collect::<Vec<_>>(),
             self.ghost.iter().map(|entry| entry.position).collect::<Vec<_>>()
@@ -66,10 +66,10 @@ impl World {
         self.ghost.extend_from_slice(&committed[self.ghost.len()..]);
     }
 
-    /// Everybody holds the same, and all of it.
+    /// Asserts that every server has applied exactly the committed log.
     pub fn assert_all_equal(&self) {
         for (node, state) in &self.nodes {
-            assert_eq!(state.machine, self.ghost, "{}: {node} differs", self.label);
+            assert_eq!(state.machine, self.ghost, "{}: {node} diverged", self.label);
         }
     }
 }

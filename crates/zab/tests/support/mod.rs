@@ -1,5 +1,5 @@
-//! A little world: several servers, FIFO links that are lost as a whole, and disks that forget in a crash what was not synced.
-#![allow(unreachable_pub, reason = "modules of one program")]
+//! A small ensemble simulator, with FIFO connections that can fail and disks that lose unsynced writes in a crash.
+#![allow(unreachable_pub, reason = "shared by the modules of one test binary")]
 
 mod durable;
 mod invariant;
@@ -42,7 +42,7 @@ pub enum Item {
     Snapshot(Position, State),
 }
 
-/// A quorum link, named by (learner, leader).
+/// A quorum connection, keyed by (learner, leader).
 #[derive(Debug, Default)]
 pub struct Conn {
     pub to_leader: VecDeque<Item>,
@@ -61,7 +61,7 @@ pub struct Node {
     pub ready: Vec<ReadId>,
     pub told: Vec<(NodeId, SideMessage)>,
     pub dropped: usize,
-    /// How each synchronization was said to be done, by whoever leads.
+    /// The decisions that this server emitted.
     pub decisions: Vec<Decision>,
 }
 
@@ -74,7 +74,7 @@ pub struct World {
     pub conns: BTreeMap<(NodeId, NodeId), Conn>,
     pub cut: BTreeSet<(NodeId, NodeId)>,
     pub chance: Chance,
-    /// What was committed, once and for all.
+    /// The global committed log, which is append-only.
     pub ghost: Vec<Entry>,
     pub leaders: BTreeMap<u64, NodeId>,
     pub proposals: u64,
@@ -145,12 +145,12 @@ impl World {
         self.say(|| format!("{node} starts: {:?} last {}", durable.promise, durable.last()));
     }
 
-    /// The process dies: writes that were not synced may be there in part.
+    /// Crashes a server. Unsynced writes may survive partially.
     pub fn crash(&mut self, node: NodeId) {
         let Some(dead) = self.nodes.remove(&node) else { return };
         self.say(|| format!("{node} crashes"));
         let disk = self.disks.get_mut(&node).expect("every server has a disk");
-        // A prefix of what was being written is there; of the write after it perhaps a part of the log.
+        // A prefix of the pending writes survives, and the next write may be torn.
         let whole = self.chance.below(dead.writes.len() as u64 + 1) as usize;
         for persist in dead.writes.iter().take(whole) {
             disk.write(persist);
@@ -189,8 +189,8 @@ impl World {
         let before = (state.zab.accepted_epoch(), state.zab.current_epoch());
         state.zab.step(self.now, input, &mut out);
         let after = (state.zab.accepted_epoch(), state.zab.current_epoch());
-        assert!(before.0 <= after.0 && before.1 <= after.1, "{}: {node}: epochs went back", self.label);
-        assert!(state.zab.deadline() > self.now, "{}: {node} would spin", self.label);
+        assert!(before.0 <= after.0 && before.1 <= after.1, "{}: {node}: epoch decreased", self.label);
+        assert!(state.zab.deadline() > self.now, "{}: {node}: deadline is not in the future", self.label);
         for output in out {
             self.carry_out(node, output);
         }
@@ -207,7 +207,7 @@ impl World {
         match output {
             Output::Persist(persist) => self.node(node).writes.push_back(persist),
             Output::Send { to, message: message @ Message::Notification(_) } => {
-                assert!(self.configuration.contains(to) && to != node, "{}: {node} notifies {to}", self.label);
+                assert!(self.configuration.contains(to) && to != node, "{}: {node} notified the invalid peer {to}", self.label);
                 if self.reaches(node, to) {
                     self.elections.entry((node, to)).or_default().push_back(message);
                 } else {
@@ -224,7 +224,7 @@ impl World {
                 let Message::Packet(Packet::Snapshot { position }) = message else { panic!("{message:?}") };
                 let (held, state) = self.disks[&node].snapshot.clone();
                 assert!(held >= position, "{}: {node} sends a snapshot that it does not have", self.label);
-                // A fuzzy one may hold more than it says; here it says what it holds.
+                // Real snapshots may be fuzzy; simulated ones end exactly at `position`.
                 let state = state.into_iter().filter(|entry| entry.position <= position).collect();
                 let delivered = self.conn_of(node, to).is_some();
                 self.put(node, to, Item::Snapshot(position, state));
@@ -232,8 +232,8 @@ impl World {
             }
             Output::Apply { entries } => {
                 let applied = self.node(node).zab.applied();
-                assert!(entries[0].position > applied, "{}: {node} applies twice", self.label);
-                let position = entries.last().expect("something to apply").position;
+                assert!(entries[0].position > applied, "{}: {node} applied an entry twice", self.label);
+                let position = entries.last().expect("Apply is not empty").position;
                 self.node(node).machine.extend(entries);
                 self.node(node).owed.push_back(Input::Applied { position });
             }
@@ -267,7 +267,7 @@ impl World {
                 self.drop_conn(peer, node);
             }
             Output::InstallSnapshot { snapshot, entries } => {
-                let (position, mut state) = self.node(node).arrived.take().expect("something arrived");
+                let (position, mut state) = self.node(node).arrived.take().expect("a snapshot was received");
                 assert_eq!(position, snapshot.position, "{}", self.label);
                 let last = entries.last().map_or(position, |entry| entry.position);
                 state.extend(entries);
@@ -296,10 +296,10 @@ impl World {
     }
 
     pub fn node(&mut self, node: NodeId) -> &mut Node {
-        self.nodes.get_mut(&node).expect("it runs")
+        self.nodes.get_mut(&node).expect("node is running")
     }
 
-    /// One write of a server reaches its disk; with none left, what was to be installed is.
+    /// Completes the oldest pending write or, if there is none, the pending snapshot install.
     pub fn sync(&mut self, node: NodeId) -> bool {
         let Some(state) = self.nodes.get_mut(&node) else { return false };
         if let Some(persist) = state.writes.pop_front() {
@@ -309,7 +309,7 @@ impl World {
         }
         let Some((position, machine)) = state.install.take() else { return false };
         state.machine = machine.clone();
-        // What the old machine still owed is void.
+        // Discard completions from the replaced state machine.
         state.owed.retain(|input| !matches!(input, Input::Applied { .. }));
         let disk = self.disks.get_mut(&node).expect("every server has a disk");
         disk.log.clear();
@@ -335,10 +335,10 @@ impl World {
         true
     }
 
-    /// Takes a snapshot of what is applied; the log before it goes, or stays.
+    /// Snapshots the applied state, and optionally compacts the log.
     pub fn snapshot(&mut self, node: NodeId, cut_log: bool) {
         let Some(state) = self.nodes.get(&node) else { return };
-        // Between Apply and Applied nobody looks at the machine.
+        // The state machine must not be read between `Apply` and `Applied`.
         if state.owed.iter().any(|input| matches!(input, Input::Applied { .. })) || state.install.is_some() {
             return;
         }
@@ -356,7 +356,7 @@ impl World {
         self.step(node, Input::SnapshotTaken { snapshot, cut: 0 });
     }
 
-    /// Lets time pass until the next deadline of anybody.
+    /// Advances time to the earliest deadline of any server.
     pub fn next_deadline(&mut self) {
         let next = self.nodes.values().map(|node| node.zab.deadline()).min();
         if let Some(next) = next.filter(|&next| next < Instant::NEVER) {
@@ -369,7 +369,7 @@ impl World {
         }
     }
 
-    /// Does everything that can be done without time passing. In order, so the same each time.
+    /// Runs until idle, in a deterministic order and without advancing time.
     pub fn run(&mut self) {
         for _ in 0..100_000 {
             let mut moved = false;
@@ -386,10 +386,9 @@ impl World {
                 return;
             }
         }
-        panic!("{}: it never comes to rest", self.label);
+        panic!("{}: simulation did not become idle", self.label);
     }
 
-    /// Lets so much time pass, doing everything that can be done.
     pub fn run_for(&mut self, span: Duration) {
         let until = self.now + span;
         loop {
@@ -403,7 +402,7 @@ impl World {
         }
     }
 
-    /// Runs until everybody serves, for so long at most.
+    /// Runs until all servers are serving. Panics after `timeout`.
     pub fn run_until_all_serve(&mut self, span: Duration) {
         let until = self.now + span;
         loop {
@@ -411,7 +410,7 @@ impl World {
             if self.all_serve() {
                 return;
             }
-            assert!(self.now < until, "{}: not all serve after {span:?}: {}", self.label, self.describe());
+            assert!(self.now < until, "{}: not all servers are serving after {span:?}: {}", self.label, self.describe());
             self.next_deadline();
         }
     }

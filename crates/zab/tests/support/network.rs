@@ -1,4 +1,4 @@
-//! Links: FIFO, and lost as a whole.
+//! Simulated FIFO connections.
 
 use super::{Item, World};
 use consensus::{Input, LinkKind, LinkLoss, NodeId};
@@ -6,11 +6,11 @@ use std::collections::VecDeque;
 use zab::{Message, Packet};
 
 impl World {
-    /// A connection ends; `left` is the side that hears of it.
+    /// Closes a connection and notifies `survivor`.
     pub fn close(&mut self, learner: NodeId, leader: NodeId, left: NodeId) {
         let Some(mut conn) = self.conns.remove(&(learner, leader)) else { return };
         let queue = if left == leader { &mut conn.to_leader } else { &mut conn.to_learner };
-        // What was on the way may arrive, or not.
+        // A random prefix of the in-flight packets is delivered.
         let kept = self.chance.below(queue.len() as u64 + 1) as usize;
         let items: Vec<Item> = queue.drain(..kept).collect();
         if left == leader && !conn.known && items.is_empty() {
@@ -27,21 +27,21 @@ impl World {
         self.step(left, Input::Disconnected { peer, link: LinkKind::Quorum, how });
     }
 
-    /// The connection over which `from` speaks to `to`.
+    /// The key of the connection between `from` and `to`.
     pub fn conn_of(&self, from: NodeId, to: NodeId) -> Option<(NodeId, NodeId)> {
         [(from, to), (to, from)].into_iter().find(|pair| self.conns.contains_key(pair))
     }
 
     pub fn put(&mut self, from: NodeId, to: NodeId, item: Item) {
         let Some(pair) = self.conn_of(from, to) else { return };
-        let conn = self.conns.get_mut(&pair).expect("found a moment ago");
+        let conn = self.conns.get_mut(&pair).expect("connection exists");
         if pair.0 == from { conn.to_leader.push_back(item) } else { conn.to_learner.push_back(item) }
     }
 
-    /// `node` closes a connection: the other side reads what is on the way, and then its end.
+    /// Drops a connection and its in-flight packets.
     pub fn drop_conn(&mut self, learner: NodeId, leader: NodeId) {
         if let Some(conn) = self.conns.remove(&(learner, leader)) {
-            // Kept under a name that nobody speaks over, until its end has been read.
+            // Notify each side that has seen the connection.
             for (side, known) in [(leader, conn.known), (learner, true)] {
                 let peer = if side == leader { learner } else { leader };
                 if known && let Some(node) = self.nodes.get_mut(&side) {
@@ -51,7 +51,7 @@ impl World {
         }
     }
 
-    /// A link breaks on both sides.
+    /// Drops the connections between two servers, in both directions.
     pub fn break_links(&mut self, a: NodeId, b: NodeId) {
         self.drop_conn(a, b);
         self.drop_conn(b, a);
@@ -70,7 +70,7 @@ impl World {
 
     /// Delivers one packet over one link.
     pub fn deliver(&mut self, learner: NodeId, leader: NodeId, to_leader: bool) -> bool {
-        // Nothing overtakes what a side is owed about this link.
+        // Packets must not overtake pending connect or disconnect events for this link.
         let (from, to) = if to_leader { (learner, leader) } else { (leader, learner) };
         let about = |input: &Input<Message>| match input {
             Input::Connected { peer, link: LinkKind::Quorum, .. } | Input::Disconnected { peer, link: LinkKind::Quorum, .. } => {

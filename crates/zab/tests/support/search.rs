@@ -1,11 +1,11 @@
-//! A random search through what can happen.
+//! Randomized fault injection.
 
 use super::{World, millis};
 use consensus::{Consensus as _, Hierarchy, Input, NodeId, ReadId};
 use std::collections::BTreeMap;
 use zab::Config;
 
-/// Small limits, so that each is met.
+/// Small limits, so that runs reach them.
 pub fn quick(config: &mut Config) {
     config.tick = millis(200);
     config.history_bytes_max = 6 * 129;
@@ -14,7 +14,7 @@ pub fn quick(config: &mut Config) {
     config.observer_election_delay = millis(20);
 }
 
-/// Narrower still: epochs are soon full, learners soon too slow, and nobody finalizes early.
+/// Like `small_limits`, but also provokes zxid rollover and dropped learners, and disables early finalize.
 pub fn narrow(config: &mut Config) {
     quick(config);
     config.early_finalize = false;
@@ -23,7 +23,6 @@ pub fn narrow(config: &mut Config) {
     config.uncommitted_bytes_max = 8;
 }
 
-/// One thing that happens.
 fn act(world: &mut World) {
     let members = world.members();
     let any = |world: &mut World| members[world.chance.below(members.len() as u64) as usize];
@@ -31,7 +30,7 @@ fn act(world: &mut World) {
         world.slow_disks = members.iter().copied().filter(|_| world.chance.one_in(1, 3)).collect();
     }
     if world.chance.one_in(1, 800) {
-        // The power fails, here and there or everywhere.
+        // A power failure on some or all servers.
         for node in &members {
             if world.chance.one_in(2, 3) {
                 world.crash(*node);
@@ -83,7 +82,7 @@ fn act(world: &mut World) {
         }
         73..=82 => world.next_deadline(),
         83..=279 => {
-            // Some disks are slow, each in its own world and hour.
+            // Slow disks complete writes only rarely.
             let slow = world.slow_disks.clone();
             let patient = world.chance.one_in(1, 30);
             let busy = world.nodes.iter().filter(|(node, state)| {
@@ -123,23 +122,23 @@ fn pick<'a, T>(world: &mut World, of: &'a [T]) -> Option<&'a T> {
     (!of.is_empty()).then(|| &of[world.chance.below(of.len() as u64) as usize])
 }
 
-/// One run: a time of trouble, then peace, in which everybody must come to serve the same.
+/// Injects random faults, then heals the cluster and checks that all servers converge.
 pub fn run(seed: u64, setup: fn(&mut Config)) -> World {
     let (voters, observers) = [(3, 0), (5, 0), (3, 1), (1, 0), (2, 0), (4, 1), (3, 0)][(seed % 7) as usize];
     let mut world = World::new(voters, observers, seed, setup);
     if voters == 5 && seed.is_multiple_of(2) {
-        // 3 decides with 1 or 2, and 5 is never elected.
+        // Server 3 forms a quorum with 1 or 2. Server 5 is never elected.
         let groups = (1..=5).map(|server| (NodeId(server), u64::from(server == 4))).collect();
         let weights = BTreeMap::from([(NodeId(3), 2), (NodeId(5), 0), (NodeId(4), 0)]);
         world.configuration.hierarchy = Some(Hierarchy { groups, weights });
     }
-    // Restarted servers often apply uncommitted transactions, which must be gone when they serve.
+    // Read-only mode applies uncommitted transactions after a restart. They must be discarded before normal service resumes.
     world.read_only_after = (seed % 4 == 3).then_some(millis(0));
     world.start_all();
     for _ in 0..3_000 {
         act(&mut world);
     }
-    // Then peace: everybody comes to serve the same.
+    // Heal all faults; the servers must converge.
     world.cut.clear();
     for member in world.members() {
         if !world.nodes.contains_key(&member) {
@@ -147,13 +146,13 @@ pub fn run(seed: u64, setup: fn(&mut Config)) -> World {
         }
     }
     world.run_until_all_serve(millis(60_000));
-    let leader = world.leader().expect("all serve");
+    let leader = world.leader().expect("a leader is serving");
     let before = world.ghost.len();
-    assert!(world.propose(leader), "{}: the leader does not propose", world.label);
+    assert!(world.propose(leader), "{}: leader rejected the proposal", world.label);
     world.run();
-    assert_eq!(world.ghost.len(), before + 1, "{}: nothing is committed", world.label);
+    assert_eq!(world.ghost.len(), before + 1, "{}: proposal was not committed", world.label);
     world.run_for(millis(400));
     world.assert_all_equal();
-    assert!(world.nodes.values().all(|node| node.zab.serving()), "{}: somebody gave up", world.label);
+    assert!(world.nodes.values().all(|node| node.zab.serving()), "{}: a server stopped serving", world.label);
     world
 }

@@ -1,4 +1,4 @@
-//! One server, whose peers are the test.
+//! A harness for a single server. The test acts as its peers.
 
 use super::{Durable, Out, id, millis};
 use bytes::Bytes;
@@ -18,7 +18,7 @@ pub struct Single {
 }
 
 impl Single {
-    /// Server `me` of so many voters and observers, with this on its disk.
+    /// Starts server `me` from `durable`, with the last `tail` entries in memory.
     pub fn new(me: u64, voters: u64, observers: u64, durable: &Durable, tail: usize) -> Single {
         let mut configuration = Configuration::of((1..=voters).map(NodeId));
         configuration.learners = (voters + 1..=voters + observers).map(NodeId).collect();
@@ -48,14 +48,14 @@ impl Single {
         self.step(Input::Timeout);
     }
 
-    /// All writes reach the disk.
+    /// Completes all pending writes.
     pub fn sync(&mut self) {
         while let Some(persist) = self.writes.pop_front() {
             self.step(Input::Persisted { ticket: persist.ticket });
         }
     }
 
-    /// Everything that was to be applied is.
+    /// Completes all pending applies, and returns the applied positions.
     pub fn apply(&mut self) -> Vec<Position> {
         let mut all = Vec::new();
         loop {
@@ -69,7 +69,7 @@ impl Single {
             }
             for entries in applies {
                 all.extend(entries.iter().map(|entry| entry.position));
-                let position = entries.last().expect("something to apply").position;
+                let position = entries.last().expect("Apply is not empty").position;
                 self.step(Input::Applied { position });
             }
         }
@@ -88,7 +88,7 @@ impl Single {
         self.step(Input::Connected { peer: id(peer), link: LinkKind::Quorum, incarnation: 0 });
     }
 
-    /// What was said to `to` over the quorum link since the last time it was asked.
+    /// Drains the packets sent to `to`.
     pub fn packets(&mut self, to: u64) -> Vec<Packet> {
         let said = |out: &mut Out| matches!(out, Output::Send { to: peer, message: Message::Packet(_) } if *peer == id(to));
         let said = self.out.extract_if(.., said);
@@ -96,7 +96,7 @@ impl Single {
             .collect()
     }
 
-    /// The same over the election link.
+    /// Drains the notifications sent to `to`.
     pub fn notifications(&mut self, to: u64) -> Vec<Notification> {
         let said = |out: &mut Out| matches!(out, Output::Send { to: peer, message: Message::Notification(_) } if *peer == id(to));
         let said = self.out.extract_if(.., said);
@@ -124,7 +124,7 @@ impl Single {
         self.out.iter().any(|out| matches!(out, Output::Disconnect { peer: closed, .. } if *closed == id(peer)))
     }
 
-    /// Own vote of the others, so that this server is elected.
+    /// Makes all other voters vote for this server.
     pub fn elect_me(&mut self) {
         let zab = &self.zab;
         let zxid = zab.last().zxid() as i64;
@@ -138,7 +138,7 @@ impl Single {
         self.out.clear();
     }
 
-    /// `leader` is elected, and its link stands.
+    /// Elects `leader` and connects to it.
     pub fn follow(&mut self, leader: u64) {
         let vote = Vote { epoch: 1 << 20, zxid: 1 << 50, leader: leader as i64 };
         let round = self.zab.round();
@@ -153,7 +153,7 @@ impl Single {
         self.link(leader);
     }
 
-    /// The same up to ACKEPOCH, in `epoch`.
+    /// Like `follow`, then completes discovery for `epoch`.
     pub fn follow_in(&mut self, leader: u64, epoch: u64) {
         self.follow(leader);
         self.hear(leader, Packet::LeaderInfo { epoch });
@@ -161,7 +161,7 @@ impl Single {
         self.out.clear();
     }
 
-    /// It leads `epoch` and awaits learners to bring them up to date: 2 has accepted it, with `last`.
+    /// Elects this server and completes discovery with `follower`, which reports `current` and `last`. Returns the new epoch.
     pub fn lead_with(&mut self, follower: u64, current: u64, last: Option<Position>) -> u64 {
         self.elect_me();
         self.link(follower);
