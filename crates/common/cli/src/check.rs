@@ -1,16 +1,16 @@
-//! Results and checks of `quorate check` that both servers share.
+//! The parts of `quorate check` that both servers share.
 
 pub mod directories;
 pub mod ports;
 
-/// The result of a check: named facts about what a server would do, and warnings.
+/// The result of a check: a summary of the effective configuration, and warnings.
 pub struct ConfigFactsAndWarnings {
     pub facts: Vec<(&'static str, String)>,
-    /// What the operator should know; the server says the same in its log.
+    /// Warnings for the operator. The server also logs them.
     pub warnings: Vec<String>,
 }
 
-/// Why a server would not start, and with which exit code it would end.
+/// The reason a server would fail to start, and its exit code.
 pub struct StartupRefusal {
     pub why: String,
     pub code: u8,

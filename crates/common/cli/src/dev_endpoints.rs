@@ -1,7 +1,7 @@
 //! Lets clients discover a running dev cluster.
 //!
-//! A running `quorate dev` leaves a note of its members in the folder for this user's running programs, so that
-//! `quorate get` needs no `--endpoints` beside it.
+//! `quorate dev` writes its endpoints to a file in the user's runtime directory, so that commands such as `quorate get` work
+//! without `--endpoints`.
 
 use rustix::fs::OFlags;
 use rustix::process::geteuid;
@@ -13,23 +13,21 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
-/// The product whose clients a note is for.
+/// The API that a dev cluster serves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Product {
-    /// etcd's.
     Etcd,
-    /// ZooKeeper's.
     Zookeeper,
 }
 
-/// The note that a running `quorate dev` leaves for clients on the same machine.
+/// The discovery file that `quorate dev` writes for local clients.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DevEndpointsFile {
-    /// The supervisor's process; the note is void once that is gone.
+    /// The supervisor's pid. The file is stale once that process exits.
     pub pid: u32,
-    /// The members' addresses for clients: URLs, or `host:port` for ZooKeeper.
+    /// Client endpoints: URLs for etcd, `host:port` for ZooKeeper.
     pub endpoints: Vec<String>,
-    /// With what the members are spoken to, if they speak TLS.
+    /// Client credentials, if the cluster uses TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<DevTlsFiles>,
 }
@@ -48,7 +46,8 @@ pub struct DevTlsFiles {
     pub key: String,
 }
 
-/// A running dev cluster, to use in place of the address `default`. The user is told if that makes a difference.
+/// Returns the running dev cluster, if any, to use instead of `default`. Prints a notice if its endpoints do not include
+/// `default`.
 pub fn select_dev(kind: Product, default: &str) -> Option<DevEndpointsFile> {
     static NOTICE: Once = Once::new();
     let dev = read_dev(&note_path(kind))?;
@@ -58,7 +57,7 @@ pub fn select_dev(kind: Product, default: &str) -> Option<DevEndpointsFile> {
     Some(dev)
 }
 
-/// Tells clients on this machine where a dev cluster's members listen.
+/// Publishes a dev cluster's endpoints to local clients.
 pub fn remember_dev(kind: Product, state: &DevEndpointsFile) -> io::Result<()> {
     write_note(&note_path(kind), state)
 }
@@ -71,19 +70,19 @@ fn write_note(path: &Path, state: &DevEndpointsFile) -> io::Result<()> {
     fs::rename(&aside, path).inspect_err(|_| drop(fs::remove_file(&aside)))
 }
 
-/// Removes the note of this process, unless another `quorate dev` has replaced it since.
+/// Removes this process's endpoints file, unless another `quorate dev` has replaced it.
 pub fn forget_dev(kind: Product) {
     forget(&note_path(kind));
 }
 
 fn forget(path: &Path) {
     if read_note(path).is_some_and(|dev| dev.pid == std::process::id()) {
-        // One that stays is void anyhow once this process is gone.
+        // Best effort: a leftover file is ignored once this process exits.
         let _ = fs::remove_file(path);
     }
 }
 
-/// The note of a dev whose supervisor still runs.
+/// Reads an endpoints file. Returns `None` if its supervisor has exited.
 pub fn read_dev(path: &Path) -> Option<DevEndpointsFile> {
     read_note(path).filter(|dev| crate::processes::exists(dev.pid) && !dev.endpoints.is_empty())
 }
@@ -113,14 +112,14 @@ mod tests {
 
     #[test]
     fn a_note_counts_while_its_writer_runs() {
-        let folder = tempfile::tempdir().expect("the temporary folder can be written");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let path = folder.path().join("note");
         let state = |pid| DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
         for (pid, counts) in [(std::process::id(), true), (u32::MAX, false)] {
-            write_note(&path, &state(pid)).expect("the temporary folder can be written");
+            write_note(&path, &state(pid)).expect("write endpoints file");
             assert_eq!(read_dev(&path).is_some(), counts, "{pid}");
         }
-        fs::write(&path, "{").expect("the temporary folder can be written");
+        fs::write(&path, "{").expect("write malformed file");
         assert_eq!(read_dev(&path), None);
     }
 
@@ -136,18 +135,18 @@ mod tests {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).unwrap();
         assert_eq!(read_dev(&path), None);
         write_note(&path, &state).unwrap();
-        // Only root can give a file away.
+        // Only root can change a file's owner.
         let is_given_away = chown(&path, Some(geteuid().as_raw() + 1), None).is_ok();
         assert_eq!(read_dev(&path).is_none(), is_given_away);
     }
 
     #[test]
     fn a_dev_takes_back_its_own_note_and_no_other() {
-        let folder = tempfile::tempdir().expect("the temporary folder can be written");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let path = folder.path().join("note");
         for (pid, stays) in [(std::process::id(), false), (u32::MAX, true)] {
             let state = DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
-            write_note(&path, &state).expect("the temporary folder can be written");
+            write_note(&path, &state).expect("write endpoints file");
             forget(&path);
             assert_eq!(path.exists(), stays, "{pid}");
         }

@@ -4,19 +4,19 @@
 
 #![forbid(unsafe_code)]
 
-/// As Rust's own, which panics if nobody reads any more: `etcd --help | head` wants no more than the first lines.
+/// Like `std::print!`, but does not panic on a closed pipe, as in `etcd --help | head`.
 #[macro_export]
 macro_rules! print {
     ($($text:tt)*) => { $crate::text::print(format_args!($($text)*)) };
 }
 
-/// The same with a line's end.
+/// Like `std::println!`, but does not panic on a closed pipe.
 #[macro_export]
 macro_rules! println {
     ($($text:tt)*) => { $crate::text::print(format_args!("{}\n", format_args!($($text)*))) };
 }
 
-/// Like Rust's own, but escapes control characters: errors quote text from servers and other clients.
+/// Like `std::eprintln!`, but escapes control characters: errors quote text from servers and other clients.
 #[macro_export]
 macro_rules! eprintln {
     () => { eprintln!("") };

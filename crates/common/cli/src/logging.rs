@@ -1,11 +1,11 @@
-//! Logging in the formats of etcd or ZooKeeper, so that tools that read their logs can read ours.
+//! Logging in etcd's or ZooKeeper's format, for compatibility with existing log tooling.
 //!
 //! ```text
 //!   json     {"level":"info","ts":"2026-11-21T21:13:06.875058Z","caller":"etcd-server/member.rs:12","msg":"…","name":"m1"}
 //!   console  2026-11-21T21:13:06.875058Z   info   etcd-server/member.rs:12   …   {"name":"m1"}
 //! ```
 //!
-//! A server in ZooKeeper's place writes as ZooKeeper's does by default, in local time:
+//! In ZooKeeper mode, the server uses ZooKeeper's default format, in local time:
 //!
 //! ```text
 //!   zookeeper  2026-11-21 22:13:06,875 [myid:1] - INFO  [main:turn@12] - … name=m1
@@ -31,12 +31,12 @@ pub struct Settings {
     /// debug, info, warn or error.
     pub level: String,
     pub form: LogFormat,
-    /// Files, or stdout and stderr.
+    /// File paths, `stdout` or `stderr`.
     pub outputs: Vec<String>,
 }
 
 impl Settings {
-    /// Whether anything goes to a file.
+    /// Whether any output is a file.
     pub fn writes_files(&self) -> bool {
         self.outputs.iter().any(|output| !["default", "stderr", "stdout"].contains(&output.as_str()))
     }
@@ -45,15 +45,15 @@ impl Settings {
 /// The format of a log line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LogFormat {
-    /// etcd's.
+    /// etcd's default format.
     Json,
-    /// etcd's with --log-format=console.
+    /// etcd's `--log-format=console`.
     Console,
-    /// ZooKeeper's; empty: the server stands alone.
+    /// ZooKeeper's format. `myid` is empty in standalone mode.
     Zookeeper { myid: String },
 }
 
-/// Begins to log, for the rest of the process.
+/// Installs the global logger.
 pub fn start(settings: &Settings) -> Result<(), String> {
     let level = match settings.level.as_str() {
         "debug" => LevelFilter::DEBUG,
@@ -87,7 +87,7 @@ impl Output {
                 .append(true)
                 .open(path)
                 .map(Output::File)
-                .map_err(|error| format!("the log cannot be written to {path:?}: {error}")),
+                .map_err(|error| format!("cannot open log file {path:?}: {error}")),
         }
     }
 }
@@ -109,7 +109,7 @@ impl Write for OutputsWriter<'_> {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         let mut outputs = self.0.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         for output in outputs.iter_mut() {
-            // A log that cannot be written must not stop a member.
+            // A failed log write must not stop the member.
             let _ = match output {
                 Output::Stdout => std::io::stdout().write_all(line),
                 Output::Stderr => std::io::stderr().write_all(line),
@@ -194,7 +194,7 @@ fn level(metadata: &Metadata<'_>) -> &'static str {
     }
 }
 
-/// The last folder, the file and the line, as zap's short caller. A folder `src` says nothing.
+/// Formats `dir/file:line`, like zap's short caller. Skips the uninformative `src` directory.
 fn caller(metadata: &Metadata<'_>) -> String {
     let file = metadata.file().unwrap_or("").replace("/src/", "/");
     let start = file.rmatch_indices('/').nth(1).map_or(0, |(slash, _)| slash + 1);
@@ -209,7 +209,7 @@ struct Fields {
 
 impl Fields {
     fn put(&mut self, field: &Field, value: Value) {
-        // etcd writes member-id where Rust's fields can only be called member_id.
+        // etcd's keys use hyphens (`member-id`), which Rust identifiers cannot contain.
         self.others.insert(field.name().replace('_', "-"), value);
     }
 }
@@ -250,25 +250,25 @@ impl Visit for Fields {
 mod tests {
     use super::*;
 
-    /// What a line looks like that goes to a file.
+    /// Logs a sample event to a file and returns the line.
     fn line(form: LogFormat) -> String {
         capture(form, || tracing::info!(member_id = "8e9e05c52164694d", term = 2, "ready to serve \"client\" requests"))
     }
 
     fn capture(form: LogFormat, log: impl FnOnce()) -> String {
-        let folder = tempfile::tempdir().expect("the temporary folder can be written");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let path = folder.path().join("log");
-        let output = Output::open(path.to_str().expect("plain letters")).expect("the temporary folder can be written");
+        let output = Output::open(path.to_str().expect("path is UTF-8")).expect("open log file");
         let subscriber =
             tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(LineFormatter(form)).finish();
         tracing::subscriber::with_default(subscriber, log);
-        std::fs::read_to_string(&path).expect("the line was written")
+        std::fs::read_to_string(&path).expect("read log file")
     }
 
     #[test]
     fn a_line_has_etcds_keys_in_etcds_order() {
         let line = line(LogFormat::Json);
-        let parsed: Value = serde_json::from_str(&line).expect("JSON");
+        let parsed: Value = serde_json::from_str(&line).expect("valid JSON");
         assert_eq!(parsed["msg"], "ready to serve \"client\" requests");
         assert_eq!(
             (&parsed["level"], &parsed["member-id"], &parsed["term"]),
@@ -294,9 +294,9 @@ mod tests {
         let line = line(LogFormat::Zookeeper { myid: "2".to_owned() });
         let (time, rest) = line.split_at(23);
         assert!(jiff::civil::DateTime::strptime("%Y-%m-%d %H:%M:%S,%f", time).is_ok(), "{line}");
-        let (head, message) = rest.split_once("] - ").expect("who and what");
+        let (head, message) = rest.split_once("] - ").expect("line has a myid field");
         assert_eq!(head, " [myid:2");
-        let (place, message) = message.split_once("] - ").expect("where");
+        let (place, message) = message.split_once("] - ").expect("line has a source location");
         assert!(place.starts_with("INFO  [") && place.contains(":logging@"), "{line}");
         assert_eq!(message, "ready to serve \"client\" requests member-id=8e9e05c52164694d term=2\n");
     }

@@ -1,12 +1,13 @@
 //! Finds the known name that is closest to a mistyped one.
 
-/// The known name nearest to `given`, if one is near enough to be worth a guess.
+/// Returns the known name closest to `input`, if it is close enough to suggest.
 pub fn nearest<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let worth_a_guess = (given.len() / 3).max(2);
     known.map(|name| (distance(given, name), name)).min().filter(|(far, _)| *far <= worth_a_guess).map(|(_, name)| name)
 }
 
-/// How many letters must be inserted, deleted, replaced or swapped with their neighbour to make `b` of `a` (optimal string alignment).
+/// Optimal string alignment distance: the number of insertions, deletions, substitutions and adjacent transpositions from `a` to
+/// `b`.
 fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut rows: Vec<Vec<usize>> = vec![(0..=b.len()).collect()];

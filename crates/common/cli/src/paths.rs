@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// Where a path leads, as far as it exists; from there on as it is written.
+/// Canonicalizes the existing prefix of `path` and resolves the rest lexically.
 pub fn resolved(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     path.components().fold(PathBuf::new(), |above, part| {

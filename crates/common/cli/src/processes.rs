@@ -12,13 +12,13 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-/// The hidden first word under which this binary becomes another program that dies with its parent.
+/// The hidden subcommand that executes a program so that it dies with its parent.
 pub const LEASHED: &str = "leashed";
 
-/// This binary.
+/// Returns the path of the running executable.
 pub fn this_program() -> PathBuf {
-    // The path is void if the file was replaced meanwhile, as a build does; the process itself can still be asked.
-    // Only Linux has /proc/self/exe.
+    // The path is stale if the file has been replaced, for example by a build. Fall back to /proc/self/exe, which exists only on
+    // Linux.
     std::env::current_exe()
         .ok()
         .filter(|path| path.is_file() || !cfg!(target_os = "linux"))
@@ -32,12 +32,12 @@ pub fn this_program() -> PathBuf {
 pub fn leashed<A: AsRef<OsStr>>(program: &Path, arguments: impl IntoIterator<Item = A>) -> Command {
     let mut command = Command::new(this_program());
     command.arg(LEASHED).arg(std::process::id().to_string()).arg(program).args(arguments);
-    // A group of its own: Ctrl-C is for the parent, who then stops the members in order.
+    // Use a separate process group, so that Ctrl-C reaches only the parent, which then stops the members in order.
     command.process_group(0);
     command
 }
 
-/// The child's side of [`leashed`]: `parent`, then the program and its arguments.
+/// The child side of [`supervised_command`]. `arguments` holds the parent's pid, the program and its arguments.
 pub fn become_leashed(arguments: &[String]) -> ExitCode {
     if let [flag, supervisor, member] = arguments
         && flag == watchdog::FLAG
@@ -50,10 +50,10 @@ pub fn become_leashed(arguments: &[String]) -> ExitCode {
     #[cfg(not(target_os = "linux"))]
     let armed = watchdog::spawn(&this_program(), LEASHED, parent);
     if let Err(error) = armed {
-        eprintln!("quorate: {program} would outlive its parent ({error}), so it is not started");
+        eprintln!("quorate: not starting {program}: cannot ensure that it exits with its parent: {error}");
         return ExitCode::FAILURE;
     }
-    // The parent may have died before the wish was heard.
+    // The parent may have exited before the death signal was armed.
     if getppid().map(|pid| pid.as_raw_nonzero().get().to_string()).as_ref() != Some(parent) {
         return ExitCode::FAILURE;
     }
@@ -62,10 +62,10 @@ pub fn become_leashed(arguments: &[String]) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Sends a signal to a process that this one started.
+/// Sends a signal to a child process.
 pub fn send(pid: u32, signal: Signal) {
     if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) {
-        // It may be gone already, which is as good.
+        // The process may have exited already.
         let _ = kill_process(pid, signal);
     }
 }

@@ -1,43 +1,45 @@
 //! Shutdown signals: SIGTERM and SIGINT.
 //!
-//! They are listened for before a server starts, which may take minutes. The first process of a container is not ended by a signal that it
-//! does not listen for, and others would end without a word.
+//! Handlers are installed before server startup, which may take minutes. Without a handler, PID 1 in a container would ignore the
+//! signal, and any other process would exit without logging.
 
 use std::future::pending;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::{info, warn};
 
-/// Listeners for SIGTERM and SIGINT. A signal that arrives before the caller waits is not lost. `None`: they cannot be caught.
+/// Listeners for SIGTERM and SIGINT, or `None` if the handlers could not be installed. A signal that arrives before the caller
+/// waits is not lost.
 pub struct Signals(Option<[Signal; 2]>);
 
 impl Signals {
-    /// Begins to listen. To be called within a runtime.
+    /// Installs the handlers. Must be called within a tokio runtime.
     pub fn listen() -> Signals {
-        // SIGUSR1 and SIGUSR2 mean nothing here, but generic log rotation rules send them. Once a handler is set, they do not end the process.
+        // SIGUSR1 and SIGUSR2 are unused, but generic log rotation rules send them. A handler keeps them from terminating the
+        // process.
         for ignored in [SignalKind::user_defined1(), SignalKind::user_defined2()] {
             let _ = signal(ignored);
         }
         match (signal(SignalKind::terminate()), signal(SignalKind::interrupt())) {
             (Ok(terminate), Ok(interrupt)) => Signals(Some([terminate, interrupt])),
             (Err(error), _) | (_, Err(error)) => {
-                warn!(%error, "signals cannot be caught: they end this process at once");
+                warn!(%error, "cannot install signal handlers; a signal will terminate the process immediately");
                 Signals(None)
             }
         }
     }
 
-    /// Ends with SIGTERM or SIGINT.
+    /// Waits for SIGTERM or SIGINT.
     pub async fn asked_to_end(&mut self) {
         let Some([terminate, interrupt]) = &mut self.0 else { return pending().await };
         tokio::select! {
-            _ = terminate.recv() => info!("asked to end by SIGTERM"),
-            _ = interrupt.recv() => info!("asked to end by SIGINT"),
+            _ = terminate.recv() => info!("received SIGTERM; shutting down"),
+            _ = interrupt.recv() => info!("received SIGINT; shutting down"),
         }
     }
 }
 
-/// A server that has not started yet has nothing to hand over, and whatever it was doing to its folder may end anywhere: a power failure
-/// would end it there, too.
+/// Logs that startup was aborted. Exiting immediately is safe: there is no leadership to transfer, and changes to the data
+/// directory are crash-safe.
 pub fn give_up_starting() {
-    info!("it has not started yet: the start is given up");
+    info!("shutdown requested during startup; aborting startup");
 }

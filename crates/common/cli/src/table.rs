@@ -1,6 +1,6 @@
 //! Text tables with aligned columns.
 
-/// Rows under headings, each column as wide as its widest cell.
+/// A table with a header row. Each column is as wide as its widest cell.
 pub struct Table {
     rows: Vec<Vec<String>>,
 }
@@ -10,7 +10,7 @@ impl Table {
         Table { rows: vec![headings.iter().map(|heading| heading.to_uppercase()).collect()] }
     }
 
-    /// Adds a row; cells that are missing stay empty.
+    /// Adds a row. Missing cells are left empty.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.rows.push(cells.into_iter().map(|cell| storage::escape_controls(&cell, &[])).collect());
     }

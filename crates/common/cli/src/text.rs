@@ -1,10 +1,10 @@
-//! Reads text files as editors save them, and prints text without passing control sequences to a terminal.
+//! Reads UTF-8 and UTF-16 text files, and prints text without passing control sequences to a terminal.
 
 use std::io::{ErrorKind, IsTerminal, Write as _};
 use std::path::Path;
 use std::{fmt, fs, io};
 
-/// The bytes of a text file as UTF-8 without a byte order mark, whichever way it was saved. What is neither marked nor UTF-16 stays as it is.
+/// Reads a text file, converting UTF-16 to UTF-8 and stripping any byte order mark. Other content is returned unchanged.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     fs::read(path).map(|bytes| utf8(&bytes))
 }
@@ -12,7 +12,7 @@ pub fn read(path: &Path) -> io::Result<Vec<u8>> {
 /// Prints text to stdout. A closed pipe is not an error.
 pub fn print(text: fmt::Arguments<'_>) {
     match write_stdout(text.to_string().as_bytes()) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => eprintln!("cannot print: {error}"),
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => eprintln!("cannot write to stdout: {error}"),
         _ => {}
     }
 }
@@ -48,7 +48,7 @@ fn utf8(bytes: &[u8]) -> Vec<u8> {
         [0xef, 0xbb, 0xbf, rest @ ..] => rest.to_vec(),
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // Configurations begin with a letter, a sign or a line's end.
+        // Configuration files start with an ASCII character, so a zero byte indicates UTF-16.
         [first, 0, ..] if *first != 0 => utf16(bytes, u16::from_le_bytes),
         [0, second, ..] if *second != 0 => utf16(bytes, u16::from_be_bytes),
         _ => bytes.to_vec(),

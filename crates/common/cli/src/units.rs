@@ -4,11 +4,11 @@ use std::time::Duration;
 
 /// Parses a number of seconds, such as `2.5` or `2.5s`.
 pub fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds: f64 = text.trim_end_matches('s').parse().map_err(|_| format!("{text:?} is no number of seconds"))?;
+    let seconds: f64 = text.trim_end_matches('s').parse().map_err(|_| format!("invalid duration {text:?}: expected seconds, such as 2.5"))?;
     Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())
 }
 
-/// As etcdutl writes it (go-humanize): two digits at least, steps of a thousand.
+/// Formats a size like etcdutl (go-humanize): SI units, with at least two significant digits.
 pub fn size(bytes: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     let mut value = bytes as f64;

@@ -5,7 +5,7 @@ pub const ETCD: &str = "3.5.16";
 /// The ZooKeeper release that Quorate is compatible with.
 pub const ZOOKEEPER: &str = "3.9.3";
 
-/// Quorate's version, followed by the versions of the originals.
+/// Quorate's version, followed by the compatible etcd and ZooKeeper versions.
 pub fn version() -> String {
     format!("{} (answers for etcd {ETCD} and ZooKeeper {ZOOKEEPER})", env!("CARGO_PKG_VERSION"))
 }

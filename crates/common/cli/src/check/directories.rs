@@ -1,31 +1,31 @@
-//! Checks whether a server could use its folders now. Nothing in them is touched.
+//! Checks whether a server could use its directories, without modifying them.
 
 use rustix::fs::{Access, access, major, minor, stat};
 use std::fs;
 use std::path::Path;
 
-/// What is in the way in a folder whose users lock the file `lock` in it.
+/// Returns warnings if `dir` is in use or not writable. `lock` is the name of its lock file.
 pub fn warnings(folder: &Path, lock: &str) -> Vec<String> {
     let shown = folder.display();
     let who = user_of(&folder.join(lock));
-    let in_use = who.map(|who| format!("{shown} is in use by {who}: this server can start when that is stopped"));
+    let in_use = who.map(|who| format!("{shown} is in use by {who}: stop that process before starting this server"));
     let why = refusal(folder);
-    let refused = why.map(|why| format!("{shown} cannot be written by the user who runs this check: {why}"));
+    let refused = why.map(|why| format!("{shown} is not writable by the current user: {why}"));
     in_use.into_iter().chain(refused).collect()
 }
 
-/// Why this user cannot write into a folder, or make it.
+/// Returns the reason, if any, that the current user cannot create or write to `dir`.
 fn refusal(folder: &Path) -> Option<String> {
     let folder = std::path::absolute(folder).ok()?;
     let present = folder.ancestors().find(|path| path.symlink_metadata().is_ok())?;
     if !present.is_dir() {
-        return Some(format!("{} is no folder", present.display()));
+        return Some(format!("{} is not a directory", present.display()));
     }
     let why = access(present, Access::WRITE_OK | Access::EXEC_OK).err()?;
     Some(format!("{}: {}", present.display(), std::io::Error::from(why)))
 }
 
-/// The process that has locked a file: "etcd (pid 4711)".
+/// Describes the process that holds a file lock, such as "etcd (pid 4711)".
 fn user_of(lock: &Path) -> Option<String> {
     let file = stat(lock).ok()?;
     let place = format!("{:02x}:{:02x}:{}", major(file.st_dev), minor(file.st_dev), file.st_ino);
@@ -34,7 +34,7 @@ fn user_of(lock: &Path) -> Option<String> {
     Some(format!("{} (pid {pid})", if name.is_empty() { "a process" } else { name.trim() }))
 }
 
-/// Who holds the lock of the file at `place`, by a table like /proc/locks. Who waits for it has an arrow.
+/// Finds the pid that holds the lock on `file_id` in a /proc/locks table. Skips waiters, which are marked with `->`.
 fn holder(table: &str, place: &str) -> Option<u32> {
     let fields = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     let lines = table.lines().map(fields).filter(|fields| fields.get(1).is_some_and(|kind| kind != "->"));
@@ -48,21 +48,21 @@ mod tests {
 
     #[test]
     fn a_folder_that_cannot_be_made_is_told_with_what_is_in_the_way() {
-        let root = tempfile::tempdir().expect("the temporary folder can be written");
-        fs::write(root.path().join("file"), "").expect("the temporary folder can be written");
+        let root = tempfile::tempdir().expect("create temp dir");
+        fs::write(root.path().join("file"), "").expect("write file");
         assert!(warnings(&root.path().join("new/m1"), "lock").is_empty());
         let told = warnings(&root.path().join("file/m1"), "lock");
-        assert!(told.len() == 1 && told[0].ends_with("/file is no folder"), "{told:?}");
+        assert!(told.len() == 1 && told[0].ends_with("/file is not a directory"), "{told:?}");
         assert!(!root.path().join("new").exists());
     }
 
     #[test]
     fn a_folder_in_use_is_told_with_who_uses_it() {
-        let root = tempfile::tempdir().expect("the temporary folder can be written");
-        let lock = fs::File::create(root.path().join("lock")).expect("the temporary folder can be written");
+        let root = tempfile::tempdir().expect("create temp dir");
+        let lock = fs::File::create(root.path().join("lock")).expect("create lock file");
         assert!(warnings(root.path(), "lock").is_empty());
-        lock.lock().expect("nobody else has it");
-        // Some file systems have other numbers than the kernel's table.
+        lock.lock().expect("acquire lock");
+        // On some file systems, the ids from `stat` do not match those in /proc/locks.
         if let Some(told) = warnings(root.path(), "lock").first() {
             assert!(told.contains(&format!("(pid {}): ", std::process::id())), "{told}");
         }

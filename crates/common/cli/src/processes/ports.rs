@@ -13,7 +13,7 @@ fn is_free(port: u16) -> bool {
     !matches!(TcpListener::bind((Ipv4Addr::LOCALHOST, port)), Err(error) if error.kind() == io::ErrorKind::AddrInUse)
 }
 
-/// Whether a member can listen on this port within a moment: a cluster that was just killed takes a little to be gone.
+/// Waits briefly for `port` to become free, since a killed cluster takes time to release its ports. Returns false on timeout.
 pub fn becomes_free(port: u16) -> bool {
     const MOMENT: Duration = Duration::from_secs(1);
     let begin = Instant::now();
@@ -28,31 +28,31 @@ pub fn becomes_free(port: u16) -> bool {
     }
 }
 
-/// Ports that nobody listens on now, all different, and below those that Linux gives to connections as they leave: a member that is
-/// killed and started again would not get one of them back while such a connection has it.
+/// Returns distinct free ports below Linux's ephemeral range. An outgoing connection could take an ephemeral port while its
+/// member restarts.
 pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
-    // Below are those of tests that start members.
+    // Lower ports are reserved for tests that start members.
     const FIRST: u16 = 24_000;
     const COUNT: u16 = 8_000;
-    // Two processes that look at the same time begin at different ones: every hasher has another seed.
+    // Start at a random offset (each hasher has a different seed), so that concurrent processes rarely collide.
     let begin = RandomState::new().hash_one(()) % u64::from(COUNT);
     let ports = (FIRST..FIRST + COUNT).cycle().skip(begin as usize).take(COUNT.into());
     let ports: Vec<u16> = ports.filter(|&port| is_free(port)).take(count).collect();
     if ports.len() < count { Err(io::ErrorKind::AddrInUse.into()) } else { Ok(ports) }
 }
 
-/// Who listens on a port: "etcd (pid 4711)", as far as this user may see it.
+/// Describes the process listening on `port`, such as "etcd (pid 4711)", if it is visible to the current user.
 pub fn holder(port: u16) -> String {
     match listening_process(port) {
         Some((pid, name)) => format!("{name} (pid {pid})"),
         // The lookup needs /proc.
         None if !cfg!(target_os = "linux") => "another process".to_owned(),
-        // Or nobody listens: connections leave from ports of their own, and one of them left from this one.
-        None => "a process of another user, or by a connection that left from it".to_owned(),
+        // The port may also be the source port of an outgoing connection.
+        None => "another user's process or an outgoing connection".to_owned(),
     }
 }
 
-/// The process that listens on a port, as far as this user may see it.
+/// Returns the pid listening on `port`, if it is visible to the current user.
 pub fn listener(port: u16) -> Option<u32> {
     listening_process(port).map(|(pid, _)| pid)
 }
@@ -66,7 +66,7 @@ fn listening_process(port: u16) -> Option<(u32, String)> {
     inodes.iter().find_map(|inode| process_of(inode))
 }
 
-/// The sockets of a table like /proc/net/tcp that listen on `port`.
+/// Returns the inodes of the sockets listening on `port` in a /proc/net/tcp table.
 fn listening_inodes(table: &str, port: u16) -> Vec<String> {
     const LISTEN: &str = "0A";
     let inode = |line: &str| {
@@ -78,7 +78,7 @@ fn listening_inodes(table: &str, port: u16) -> Vec<String> {
     table.lines().skip(1).filter_map(inode).collect()
 }
 
-/// The process that has a socket open.
+/// Returns the pid and name of the process that has the socket open.
 fn process_of(inode: &str) -> Option<(u32, String)> {
     let wanted = format!("socket:[{inode}]");
     for process in fs::read_dir("/proc").ok()?.flatten() {
@@ -102,8 +102,8 @@ mod tests {
 
     #[test]
     fn the_holder_of_a_port_is_named() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-        let port = listener.local_addr().expect("it is bound").port();
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("bind a free port");
+        let port = listener.local_addr().expect("listener is bound").port();
         assert!(!is_free(port));
         assert!(holder(port).ends_with(&format!("(pid {})", std::process::id())), "{}", holder(port));
         drop(listener);
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn free_ports_are_all_different() {
-        let mut ports = free_ports(8).expect("there are free ports");
+        let mut ports = free_ports(8).expect("find free ports");
         ports.sort_unstable();
         ports.dedup();
         assert_eq!(ports.len(), 8);
