@@ -8,18 +8,18 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-/// The body of a request. The client may send more as it is read.
+/// A request body. Reading it replenishes the client's flow-control window.
 pub struct RequestBody {
     pub(crate) shared: Arc<SharedConnectionState>,
     pub(crate) stream: u32,
 }
 
-/// The error when the call or its connection has ended.
+/// Error returned when the stream or its connection is closed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Cancelled;
 
 impl RequestBody {
-    /// Waits for the first `N` bytes, and leaves them unread. `None`: there will be fewer.
+    /// Waits for the first `N` bytes without consuming them. Returns `None` if the body ends first.
     pub fn poll_peek<const N: usize>(&self, cx: &Context<'_>) -> Poll<Option<[u8; N]>> {
         self.shared.state().poll_unread(self.stream, N, cx.waker()).map(|unread| unread?.first_chunk().copied())
     }

@@ -1,4 +1,4 @@
-//! The calls of a connection. They are futures without tasks: the connection's task polls those that were woken.
+//! Schedules a connection's calls. They are not spawned: the connection's task polls each call when it is woken.
 
 use crate::CallFuture;
 use crate::state::{ByStream, ConnectionState};
@@ -17,7 +17,7 @@ pub(crate) struct SharedConnectionState {
 #[derive(Default)]
 struct WokenCalls {
     streams: VecDeque<u32>,
-    /// The connection's task, while it sleeps.
+    /// Waker of the connection's task, set while it is parked.
     task: Option<Waker>,
 }
 
@@ -30,7 +30,7 @@ impl SharedConnectionState {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the state. If that leaves something to write, a sleeping connection is woken.
+    /// Updates the state, and wakes the connection's task if the update produced output.
     pub(crate) fn change<T>(&self, change: impl FnOnce(&mut ConnectionState) -> T) -> T {
         let mut state = self.state();
         let was_empty = state.out.is_empty();
@@ -72,13 +72,13 @@ impl Wake for CallWaker {
     }
 }
 
-/// The calls that are not finished.
+/// The in-flight calls of a connection.
 pub(crate) struct OpenCalls {
     shared: Arc<SharedConnectionState>,
     running: ByStream<(CallFuture, Waker)>,
-    /// Those that were never polled.
+    /// Calls that have not been polled yet.
     new: VecDeque<u32>,
-    /// Those that were woken.
+    /// Calls that have been woken.
     ready: VecDeque<u32>,
 }
 
@@ -97,27 +97,26 @@ impl OpenCalls {
         self.running.remove(&stream);
     }
 
-    /// How many wait for their first turn.
     pub(crate) fn waiting(&self) -> usize {
         self.new.len()
     }
 
-    /// Polls up to `most` of the calls that can go on.
+    /// Polls up to `limit` runnable calls.
     pub(crate) fn run(&mut self, most: usize) {
         let mut woken = self.shared.woken();
         woken.task = None;
         self.ready.append(&mut woken.streams);
         drop(woken);
         for turn in 0..most {
-            // Once the task has had its share, tokio's channels only say that they are not ready.
+            // Once the task's coop budget is exhausted, tokio's channels always return `Pending`.
             if !has_budget_remaining() {
                 return;
             }
-            // Neither kind keeps the other waiting.
+            // Alternate between woken and new calls, so that neither queue starves.
             let (one, other) = if turn % 2 == 0 { (&mut self.ready, &mut self.new) } else { (&mut self.new, &mut self.ready) };
             let Some(stream) = one.pop_front().or_else(|| other.pop_front()) else { return };
             let Some((call, waker)) = self.running.get_mut(&stream) else { continue };
-            // A panic ends its own call only, as it would in a task of its own.
+            // Confine a panic to its call, as spawning a task would.
             let polled = catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(&mut Context::from_waker(waker))));
             if !matches!(polled, Ok(Poll::Pending)) {
                 self.running.remove(&stream);
@@ -125,7 +124,7 @@ impl OpenCalls {
         }
     }
 
-    /// Lets the connection's task sleep until a call is woken. False if one can go on already.
+    /// Registers `task` to be woken with the next call. Returns false if a call is already runnable.
     pub(crate) fn sleep(&self, task: &Waker) -> bool {
         let mut woken = self.shared.woken();
         let is_idle = self.new.is_empty() && self.ready.is_empty() && woken.streams.is_empty();

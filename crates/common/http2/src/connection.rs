@@ -1,4 +1,4 @@
-//! The task of a connection: read, run calls, write.
+//! The connection task: reads frames, polls calls and writes responses.
 
 use crate::calls::{OpenCalls, SharedConnectionState};
 use crate::frame::{ConnectionError, Frame};
@@ -16,33 +16,34 @@ use tokio::task::coop::unconstrained;
 use tokio::task::yield_now;
 use tokio::time::{Instant, Sleep, sleep};
 
-/// So many bytes are read at a time …
+/// Size of the read buffer.
 const READ_BYTES: usize = 64 << 10;
-/// … so many times in a round.
+/// Maximum reads per iteration.
 const READS_MAX: usize = 4;
-/// So many calls run in a round. Nothing is read while as many have not begun.
+/// Maximum calls polled per iteration. Reading pauses while this many calls await their first poll.
 const CALLS_MAX: usize = 1024;
-/// After so many rounds other tasks have their turn …
+/// Maximum iterations before yielding to other tasks.
 const ROUNDS_MAX: usize = 4;
-/// … or once so many bytes were written: a long answer holds up the thread's other connections for one write only.
+/// Bytes written before yielding, so that a large response delays the thread's other connections by only one write.
 const TURN_BYTES: usize = 48 << 10;
-/// Nothing is read while so many bytes wait for the socket: a client that sends and never reads is held up.
+/// Write backlog, in bytes, at which reading pauses. Applies backpressure to a client that sends but never reads.
 const UNWRITTEN_MAX: usize = 1 << 20;
-/// A connection keeps a buffer of at most this size between answers. There may be ten thousand connections.
+/// Maximum write buffer capacity that a connection retains between responses. There may be 10,000 connections.
 const KEPT_BYTES: usize = 4 << 10;
-/// A larger one is not kept for the thread either.
+/// Maximum capacity of the thread-local write buffer.
 const LENT_BYTES_MAX: usize = 128 << 10;
-/// How long a client has to take the last frames.
+/// Timeout for writing the final frames.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 thread_local! {
-    /// What all connections of a thread read into.
+    /// Read buffer shared by the thread's connections.
     static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
-    /// An empty buffer for answers, which the thread's connections borrow in turn. One of their own would grow, and be copied, in each round.
+    /// Empty write buffer that the thread's connections borrow. A per-connection buffer would be reallocated and copied in every
+    /// iteration.
     static WRITE_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// The byte stream under a connection.
+/// The underlying transport of a connection.
 pub trait AsyncReadWrite: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> AsyncReadWrite for S {}
@@ -50,27 +51,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> AsyncReadWrite for S {}
 /// Creates a call for each request.
 pub type Service = Box<dyn FnMut(Head, RequestBody, Responder) -> CallFuture + Send>;
 
-/// A client's connection. The future ends with it, and drops the calls that are left.
+/// A client connection. The future completes when the connection closes, and drops any remaining calls.
 pub struct Connection {
     socket: Box<dyn AsyncReadWrite>,
     service: Service,
     shared: Arc<SharedConnectionState>,
     calls: OpenCalls,
-    /// The beginning of a frame.
+    /// A partially received frame.
     partial: Vec<u8>,
-    /// Written, and perhaps still in a buffer of TLS.
+    /// Whether written data may still be buffered in the TLS layer.
     unflushed: bool,
-    /// Written during this poll.
+    /// Bytes written during the current poll.
     written_bytes: usize,
     /// Memory charged for unwritten frames.
     charged_bytes: usize,
     heard: Instant,
     pinged: bool,
-    /// When to look at `heard`, or to give up `ending`.
+    /// The next keep-alive check, or the close deadline once `close_result` is set.
     timer: Option<Pin<Box<Sleep>>>,
     /// See [`Connection::delay_handshake`].
     handshake_delay: Option<CallFuture>,
-    /// How it ends, once the last frames are written.
+    /// The result to return once the final frames are written.
     ending: Option<Result<()>>,
 }
 
@@ -106,7 +107,7 @@ impl Connection {
         self.handshake_delay = Some(until);
     }
 
-    /// Tells the client to go elsewhere. The connection ends when the calls that it has begun have.
+    /// Starts a graceful shutdown with GOAWAY. The connection closes once its in-flight calls complete.
     pub fn shut_down(&mut self) {
         if self.handshake_delay.is_some() {
             return self.end(Ok(()));
@@ -114,7 +115,7 @@ impl Connection {
         self.shared.change(ConnectionState::begin_shutdown);
     }
 
-    /// One round. Returns whether there is more to do at once.
+    /// Runs one iteration. Returns whether more work is ready.
     fn round(&mut self, cx: &mut Context<'_>) -> Result<bool> {
         let mut done_reading = false;
         for _ in 0..READS_MAX {
@@ -134,13 +135,13 @@ impl Connection {
         self.keep_alive(cx)?;
         self.borrow_write_buffer();
         self.calls.run(CALLS_MAX);
-        // Answers leave even if the calls have used up the task's share.
+        // Write responses even if the calls have exhausted the task's coop budget.
         let is_written = pin!(unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?.is_ready();
         let mut state = self.shared.state();
         let backlog = state.out.len().saturating_sub(LENT_BYTES_MAX);
         state.memory.release(std::mem::replace(&mut self.charged_bytes, backlog));
         if !state.memory.charge(backlog) {
-            return Err(Error::new(ErrorKind::OutOfMemory, "the client does not read, and the memory limit is reached"));
+            return Err(Error::new(ErrorKind::OutOfMemory, "memory limit reached: the client is not reading its responses"));
         }
         if state.phase == ConnectionPhase::Draining && state.streams.is_empty() {
             drop(state);
@@ -148,13 +149,13 @@ impl Connection {
             return Ok(true);
         }
         state.unblock();
-        // The state stays locked until the task can be woken: another task may have something to write.
+        // Hold the state lock until the waker is registered: another task may queue output.
         let is_idle = (!is_written || state.out.is_empty()) && self.calls.sleep(cx.waker());
         drop(state);
         Ok(!is_idle || !done_reading || (held_up && self.may_read()))
     }
 
-    /// For a connection without a buffer: it gave its own up after a long write.
+    /// Takes the thread-local buffer if the connection released its buffer after a large write.
     fn borrow_write_buffer(&self) {
         let out = &mut self.shared.state().out;
         if out.capacity() == 0 {
@@ -189,10 +190,10 @@ impl Connection {
     fn receive(&mut self, mut bytes: &[u8]) -> std::result::Result<(), ConnectionError> {
         self.heard = Instant::now();
         if std::mem::take(&mut self.pinged) {
-            // `keep_alive` sets it for the next ping.
+            // Fire immediately, so that `keep_alive` schedules the next ping.
             self.timer = Some(Box::pin(sleep(Duration::ZERO)));
         }
-        // Only the frame that has begun is collected. The others are taken where they lie.
+        // Buffer only the partial frame. Complete frames are parsed in place.
         while !self.partial.is_empty() && !bytes.is_empty() {
             let (missing, rest) = bytes.split_at(Frame::missing_bytes(&self.partial).min(bytes.len()));
             self.partial.extend_from_slice(missing);
@@ -220,7 +221,7 @@ impl Connection {
         }
     }
 
-    /// Writes what waits. Ready when that was all.
+    /// Writes the pending output. Returns `Ready` once all of it is flushed.
     fn write(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
         let mut state = self.shared.state();
         while !state.out.is_empty() {
@@ -248,9 +249,9 @@ impl Connection {
             && timer.as_mut().poll(cx).is_ready()
         {
             let mut state = self.shared.state();
-            let pings = state.settings.pings.expect("the timer is for pings");
+            let pings = state.settings.pings.expect("timer is set only with keep-alive enabled");
             if self.pinged {
-                return Err(Error::new(ErrorKind::TimedOut, "the client does not answer a ping"));
+                return Err(Error::new(ErrorKind::TimedOut, "keep-alive ping timed out"));
             }
             let left = pings.interval.saturating_sub(self.heard.elapsed());
             if left.is_zero() {
@@ -273,7 +274,7 @@ impl Connection {
         self.timer = Some(Box::pin(sleep(CLOSE_TIMEOUT)));
     }
 
-    /// Writes the last frames. A client that has left, or takes none, does without them.
+    /// Writes the final frames. Gives up if the client has disconnected or is not reading.
     fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
         if self.timer.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_pending()) && ready!(self.write(cx)).is_ok() {
             let _ = ready!(Pin::new(&mut self.socket).poll_shutdown(cx));
@@ -298,8 +299,8 @@ impl Future for Connection {
                 break;
             }
         }
-        // Polling this once wakes the task after the runtime has looked at its sockets. With `wake_by_ref` it would run dozens of times
-        // first. The branch is in case tokio is ever ready at once.
+        // Polling `yield_now` once defers the wakeup until the runtime has polled for I/O. With `wake_by_ref`, the task would run
+        // dozens of times first. The branch guards against `yield_now` completing immediately.
         if pin!(yield_now()).poll(cx).is_ready() {
             cx.waker().wake_by_ref();
         }
@@ -308,7 +309,7 @@ impl Future for Connection {
 }
 
 impl Drop for Connection {
-    /// Streams hold wakers, and wakers hold the streams.
+    /// Breaks the reference cycle between streams and wakers.
     fn drop(&mut self) {
         let mut state = self.shared.state();
         state.close_all();

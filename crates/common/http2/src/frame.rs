@@ -8,12 +8,12 @@
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 pub(crate) const HEAD_BYTES: usize = 9;
-/// No payload is longer unless its receiver allows it (§4.2). We do not allow it, and send none.
+/// The default maximum payload size (§4.2). We never advertise or send more.
 pub(crate) const PAYLOAD_MAX: usize = 16 << 10;
-/// The largest window, and the last stream.
+/// Maximum window size and stream id.
 pub(crate) const NUMBER_MAX: u32 = (1 << 31) - 1;
 
-// Kinds (§6).
+// Frame types (§6).
 pub(crate) const DATA: u8 = 0;
 pub(crate) const HEADERS: u8 = 1;
 pub(crate) const PRIORITY: u8 = 2;
@@ -40,7 +40,7 @@ pub(crate) const INITIAL_WINDOW_SIZE: u16 = 4;
 pub(crate) const MAX_FRAME_SIZE: u16 = 5;
 pub(crate) const MAX_HEADER_LIST_SIZE: u16 = 6;
 
-/// The error code with which a stream or a connection ends (§7).
+/// Error codes for RST_STREAM and GOAWAY (§7).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ErrorCode {
     NoError = 0,
@@ -55,11 +55,11 @@ pub(crate) enum ErrorCode {
     EnhanceYourCalm = 11,
 }
 
-/// A client's mistake that ends the connection (§5.4.1). The client gets the code and the sentence.
+/// A protocol violation that closes the connection (§5.4.1). The code and message are sent to the client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ConnectionError(pub(crate) ErrorCode, pub(crate) &'static str);
 
-/// A frame that has arrived.
+/// A received frame.
 pub(crate) struct Frame<'a> {
     pub(crate) kind: u8,
     pub(crate) flags: u8,
@@ -68,7 +68,7 @@ pub(crate) struct Frame<'a> {
 }
 
 impl<'a> Frame<'a> {
-    /// The frame with which `bytes` begin; `None` if it is not whole yet.
+    /// Parses the first frame in `bytes`. Returns `None` if it is incomplete.
     pub(crate) fn read(bytes: &'a [u8]) -> Result<Option<Frame<'a>>, ConnectionError> {
         let Some((&[a, b, c, kind, flags, ref stream @ ..], rest)) = bytes.split_first_chunk::<HEAD_BYTES>() else {
             return Ok(None);
@@ -81,7 +81,7 @@ impl<'a> Frame<'a> {
         Ok(rest.get(..length).map(|payload| Frame { kind, flags, stream, payload }))
     }
 
-    /// How many bytes the beginning of a frame lacks: of its head, or else of its payload.
+    /// Returns the number of bytes needed to complete the frame header or, once that is complete, the payload.
     pub(crate) fn missing_bytes(begun: &[u8]) -> usize {
         let payload = begun.first_chunk::<HEAD_BYTES>().map_or(0, |&[a, b, c, ..]| u32::from_be_bytes([0, a, b, c]));
         HEAD_BYTES + payload as usize - begun.len()
@@ -111,15 +111,15 @@ impl<'a> Frame<'a> {
         priority.and_then(<[u8]>::first_chunk).is_some_and(|&parent| u32::from_be_bytes(parent) & NUMBER_MAX == self.stream)
     }
 
-    /// The payload of a kind that has a fixed length.
+    /// Returns the payload of a fixed-length frame type.
     pub(crate) fn fixed<const N: usize>(&self) -> Result<[u8; N], ConnectionError> {
-        self.payload.try_into().map_err(|_| ConnectionError(ErrorCode::FrameSize, "a frame does not have the length of its kind"))
+        self.payload.try_into().map_err(|_| ConnectionError(ErrorCode::FrameSize, "invalid length for frame type"))
     }
 }
 
 /// Appends a frame.
 pub(crate) fn write(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
-    debug_assert!(payload.len() <= PAYLOAD_MAX, "a frame of {} bytes", payload.len());
+    debug_assert!(payload.len() <= PAYLOAD_MAX, "oversized frame: {} bytes", payload.len());
     let [_, a, b, c] = (payload.len() as u32).to_be_bytes();
     let [d, e, f, g] = stream.to_be_bytes();
     out.extend_from_slice(&[a, b, c, kind, flags, d, e, f, g]);

@@ -1,23 +1,23 @@
-//! Validates the headers of a request: gRPC calls as Go's gRPC server does, other requests by RFC 9113 §8.
+//! Validates request headers. gRPC calls follow the rules of Go's gRPC server; other requests follow RFC 9113 §8.
 //!
-//! Go's gRPC ignores most headers that HTTP/2 forbids. It does not look at `:authority` either, so clients write there what they like: gRPC's C core
-//! all members' addresses (`a:2379,b:2379`), clientv3 3.4 a URL, 3.5.0 `#initially=[a:2379]`.
+//! Go's gRPC ignores most headers that HTTP/2 forbids. It does not validate `:authority` either, so clients send arbitrary
+//! values: gRPC's C core sends all member addresses (`a:2379,b:2379`), clientv3 3.4 a URL, and 3.5.0 `#initially=[a:2379]`.
 
 use http::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use http::uri::PathAndQuery;
 use http::{Method, Request, Uri, Version};
 
-/// What a header counts beside its text, in tables and lists (RFC 7541 §4.1).
+/// Per-header overhead in table and header list sizes (RFC 7541 §4.1).
 const OVERHEAD: usize = 32;
 
-/// A request may have so many fields. One byte of a block is enough for one, and each takes 72 here.
+/// Maximum number of header fields per request. A field can take 1 byte on the wire but takes 72 in memory.
 pub const FIELDS_MAX: usize = 256;
 
 /// A header. It is validated once, when the client first sends it.
 #[derive(Clone, Debug)]
 pub(crate) struct Header {
     pub(crate) name: ClassifiedName,
-    /// `None`: it has bytes that no value may have.
+    /// `None` if the value contains invalid bytes.
     value: Option<HeaderValue>,
     value_bytes: usize,
 }
@@ -40,7 +40,7 @@ enum HeaderKind {
     ContentLength,
     /// Specific to HTTP/1.1 connections (§8.2.2).
     HopByHop,
-    /// It ends the call.
+    /// Makes the request malformed.
     Refused,
 }
 
@@ -66,7 +66,7 @@ impl Header {
         Header { name, value: HeaderValue::from_bytes(value).ok(), value_bytes: value.len() }
     }
 
-    /// One of the static table: its copies share no counter between threads.
+    /// Creates a static table entry. Its clones share no reference count across threads.
     pub(crate) fn fixed(name: &'static str, value: &'static str) -> Header {
         Header {
             name: ClassifiedName::new(name.as_bytes()),
@@ -75,7 +75,7 @@ impl Header {
         }
     }
 
-    /// What it counts in tables and lists.
+    /// The size counted against the table and header list limits.
     pub(crate) fn bytes(&self) -> usize {
         self.name.bytes + self.value_bytes + OVERHEAD
     }
@@ -89,7 +89,7 @@ pub struct Head {
     authority: Option<HeaderValue>,
     fields: Vec<(HeaderName, HeaderValue)>,
     is_grpc: bool,
-    /// The length that the body must have.
+    /// The expected body length.
     pub(crate) content_length: Option<u64>,
     /// Approximate size in memory.
     pub(crate) bytes: usize,
@@ -111,17 +111,17 @@ impl Head {
         self.fields.iter().find(|(name, _)| name.as_str() == wanted).map(|(_, value)| value)
     }
 
-    /// The path and the query, as they were sent.
+    /// The raw path and query.
     pub fn path(&self) -> &[u8] {
         self.path.as_bytes()
     }
 
-    /// All but the pseudo-headers, in the order in which they were sent.
+    /// The fields in wire order, excluding pseudo-headers.
     pub fn fields(&self) -> &[(HeaderName, HeaderValue)] {
         &self.fields
     }
 
-    /// A request as HTTP/1.1 would have brought it. `None`: the path cannot be read.
+    /// Converts to the equivalent of an HTTP/1.1 request. Returns `None` if the path is invalid.
     pub fn into_request(self) -> Option<Request<()>> {
         let path = match self.path() {
             path if path.starts_with(b"/") || path == b"*" => PathAndQuery::try_from(path),
@@ -140,7 +140,7 @@ impl Head {
     }
 }
 
-/// Makes a [`Head`] of headers.
+/// Builds a [`Head`] from decoded headers.
 #[derive(Default)]
 pub(crate) struct HeadBuilder {
     method: Option<Method>,
@@ -164,7 +164,7 @@ impl HeadBuilder {
     }
 
     pub(crate) fn add(&mut self, header: &Header) {
-        // One byte may stand for 4 KB that were sent before, so the limit comes first.
+        // Check the limit first: a one-byte index can expand to a 4 KB table entry.
         self.bytes = self.bytes.saturating_add(header.bytes());
         self.is_malformed = self.is_malformed || self.bytes > self.bytes_max || !self.accept(header);
     }
@@ -201,7 +201,7 @@ impl HeadBuilder {
         !self.is_malformed && !self.has_scheme && self.method.is_none() && self.path.is_none() && self.authority.is_none()
     }
 
-    /// `None`: the request is malformed (§8.1.1).
+    /// Returns `None` if the request is malformed (§8.1.1).
     pub(crate) fn finish(self) -> Option<Head> {
         let (method, path) = (self.method?, self.path?);
         let is_grpc = self.fields.iter().find(|(name, _)| name == CONTENT_TYPE).is_some_and(|(_, value)| is_grpc(value));

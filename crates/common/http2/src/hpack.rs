@@ -1,4 +1,4 @@
-//! Reads blocks of headers as HTTP/2 compresses them (RFC 7541), and writes them uncompressed.
+//! HPACK (RFC 7541): decodes header blocks, and encodes them without compression.
 
 use crate::head::{ClassifiedName, Header};
 use httlib_huffman::encoder::table::ENCODE_TABLE;
@@ -8,20 +8,20 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::LazyLock;
 
-/// The size of the table while no setting changes it (RFC 9113 §6.5.2). We send no such setting.
+/// The default dynamic table size (RFC 9113 §6.5.2). We never advertise another.
 const TABLE_BYTES: usize = 4096;
 
-/// `:status: 200`, by its index.
+/// The indexed representation of `:status: 200`.
 const OK: u8 = 0x80 | 8;
-/// Tells a reader that its table stays empty (§6.3).
+/// A dynamic table size update to zero (§6.3).
 pub(crate) const EMPTY_TABLE: u8 = 0x20;
 
-/// How a `:path` begins that is not to enter the table (§6.2.2). Rust's h2 sends every path so.
+/// First byte of a `:path` literal without indexing (§6.2.2). The h2 crate encodes every path this way.
 const UNINDEXED_PATH: u8 = 4;
-/// A longer path is decoded each time.
+/// Maximum encoded size of a cached path.
 const PATH_BYTES_KEPT: usize = 64;
 
-/// Headers that only HTTP/1.1 has (RFC 9113 §8.2.2).
+/// Connection-specific HTTP/1.1 headers (RFC 9113 §8.2.2).
 const OF_CONNECTION: [&str; 5] = ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
 
 /// The static table (Appendix A).
@@ -92,13 +92,13 @@ const STATIC: [(&str, &str); 61] = [
 static STATIC_HEADERS: LazyLock<Vec<Header>> =
     LazyLock::new(|| STATIC.iter().map(|(name, value)| Header::fixed(name, value)).collect());
 
-/// The dynamic table: the headers that the server remembers from a client (§2.3.2), newest first.
+/// The decoder's dynamic table (§2.3.2), newest entry first.
 #[derive(Debug)]
 pub(crate) struct DynamicTable {
     headers: VecDeque<Header>,
     bytes: usize,
     bytes_max: usize,
-    /// The last [`UNINDEXED_PATH`], as it was sent and as it was read.
+    /// The most recent [`UNINDEXED_PATH`] field, encoded and decoded.
     last_path: Option<(Vec<u8>, Header)>,
 }
 
@@ -109,7 +109,7 @@ impl Default for DynamicTable {
 }
 
 impl DynamicTable {
-    /// Reads a whole block. `None` if it is malformed.
+    /// Decodes a complete header block. Returns `None` if it is malformed.
     pub(crate) fn read(&mut self, block: &[u8], mut found: impl FnMut(&Header)) -> Option<()> {
         let mut rest = Reader(block);
         while let Some(0x20..=0x3f) = rest.0.first() {
@@ -117,7 +117,7 @@ impl DynamicTable {
             self.shrink();
         }
         while let Some(&first) = rest.0.first() {
-            // §6: how a field is written shows in its first bits.
+            // The leading bits select the field's representation (§6).
             match first {
                 0x80.. => found(self.get(rest.integer(7)?)?),
                 0x40..=0x7f => {
@@ -170,7 +170,7 @@ impl DynamicTable {
         self.shrink();
     }
 
-    /// The oldest go first (§4.4).
+    /// Evicts the oldest entries until the table fits (§4.4).
     fn shrink(&mut self) {
         while self.bytes > self.bytes_max
             && let Some(oldest) = self.headers.pop_back()
@@ -189,7 +189,7 @@ impl<'a> Reader<'a> {
         Some(first)
     }
 
-    /// An integer with so many bits in its first byte (§5.1).
+    /// Decodes an integer with a `prefix`-bit prefix (§5.1).
     fn integer(&mut self, prefix: u32) -> Option<usize> {
         let mask = (1 << prefix) - 1;
         let mut value = usize::from(self.byte()?) & mask;
@@ -206,7 +206,7 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// A string, which may be in Huffman code (§5.2).
+    /// Decodes a string literal, which may be Huffman-encoded (§5.2).
     fn string(&mut self) -> Option<Cow<'a, [u8]>> {
         let coded = self.0.first()? & 0x80 != 0;
         let length = self.integer(7)?;
@@ -224,12 +224,12 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Headers as they are sent. They refer to nothing that was sent before, so one block serves any number of answers and connections.
+/// An encoded header block. It does not use the dynamic table, so it can be reused across responses and connections.
 #[derive(Clone, Debug)]
 pub struct EncodedResponseHeaders(pub(crate) Vec<u8>);
 
 impl EncodedResponseHeaders {
-    /// The beginning of an answer.
+    /// Encodes a response's status and headers.
     pub fn head(status: StatusCode, headers: &HeaderMap) -> EncodedResponseHeaders {
         let mut block = EncodedResponseHeaders(Vec::new());
         if status == StatusCode::OK {
@@ -240,7 +240,7 @@ impl EncodedResponseHeaders {
         block.with(headers)
     }
 
-    /// The end of an answer.
+    /// Encodes a response's trailers.
     pub fn trailers(headers: &HeaderMap) -> EncodedResponseHeaders {
         EncodedResponseHeaders(Vec::new()).with(headers)
     }
@@ -252,7 +252,7 @@ impl EncodedResponseHeaders {
         self
     }
 
-    /// A literal that the reader does not remember (§6.2.2).
+    /// Appends a literal without indexing (§6.2.2).
     fn add(&mut self, name: &[u8], value: &[u8]) {
         self.0.push(0);
         for text in [name, value] {
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn it_reads_what_the_rfc_writes() {
-        // Appendix C.3 and C.4: the same three requests, without and with Huffman code.
+        // Appendix C.3 and C.4: the same three requests, without and with Huffman coding.
         let plain = [
             "8286 8441 0f77 7777 2e65 7861 6d70 6c65 2e63 6f6d",
             "8286 84be 5808 6e6f 2d63 6163 6865",
@@ -318,7 +318,7 @@ mod tests {
             let [_, _, third] = blocks.map(|block| request(&mut table, &bytes(block)));
             assert_eq!((third.method().as_str(), third.uri().path()), ("GET", "/index.html"));
             assert_eq!(format!("{:?}", third.headers()), r#"{"custom-key": "custom-value", "host": "www.example.com"}"#);
-            // As the RFC counts it.
+            // The table size given in the RFC.
             assert_eq!((table.headers.len(), table.bytes), (3, 164));
         }
     }
@@ -332,11 +332,11 @@ mod tests {
         }
         assert_eq!(table.headers.len(), 4);
         assert_eq!(request(&mut table, &[0x82, 0x86, 0x84, 0x80 | 62]).headers()["a"].as_bytes()[0], b'5');
-        assert!(table.read(&[0x80 | 66], |_| {}).is_none(), "the first is gone");
-        // The client lets go of all, and begins anew.
-        table.read(&[0x20, 0x3f, 0xe1, 0x1f], |_| panic!("there is no header")).unwrap();
+        assert!(table.read(&[0x80 | 66], |_| {}).is_none(), "oldest entry was not evicted");
+        // Resize to zero, which clears the table, and back to 4096.
+        table.read(&[0x20, 0x3f, 0xe1, 0x1f], |_| panic!("unexpected header")).unwrap();
         assert_eq!((table.headers.len(), table.bytes, table.bytes_max), (0, 0, 4096));
-        assert!(table.read(&[0x3f, 0xe2, 0x1f], |_| {}).is_none(), "larger than allowed");
+        assert!(table.read(&[0x3f, 0xe2, 0x1f], |_| {}).is_none(), "oversized table was accepted");
     }
 
     #[test]

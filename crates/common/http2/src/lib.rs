@@ -1,14 +1,15 @@
-//! The server's side of HTTP/2 (RFC 9113), for many small calls.
+//! An HTTP/2 server (RFC 9113), optimized for many small calls.
 //!
 //! ```text
 //!   socket ──▶ receive ──▶ hpack, head ──▶ a call: (Head, RequestBody, Responder) ──▶ send ──▶ socket
 //! ```
 //!
-//! One task runs a connection and all its calls (`connection`). In each round it reads what has arrived, runs the calls that can go on, and
-//! writes all their answers at once. `receive`, `send` and `state` have the protocol's rules, and do no IO.
+//! One task drives a connection and all its calls (`connection`). Each iteration reads the available input, polls the ready calls
+//! and writes their responses in one batch. `receive`, `send` and `state` implement the protocol and perform no I/O.
 //!
-//! Why not a library: etcd's clients send headers that HTTP/2 forbids and Go's server takes (`head`). Libraries end such a call, or its whole
-//! connection, before their user sees it. They also start a task for each call and encode the same headers for each answer.
+//! Existing libraries do not fit: etcd clients send headers that HTTP/2 forbids but Go's server accepts (`head`), and libraries
+//! reset the stream or close the connection before the application sees the request. They also spawn a task per call and
+//! re-encode the same headers for every response.
 
 #![forbid(unsafe_code)]
 
@@ -35,29 +36,29 @@ pub use responder::{AbortHandle, Responder};
 use std::pin::Pin;
 use std::time::Duration;
 
-/// A call that is being answered. It is dropped if its client cancels it or leaves.
+/// An in-flight call. Dropped if the client cancels it or disconnects.
 pub type CallFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The limits that apply to a client.
+/// Per-connection limits.
 #[derive(Clone, Copy, Debug)]
 pub struct ConnectionSettings {
-    /// So many bytes may wait unread on one stream. At least 65,535.
+    /// Receive window per stream, in bytes. At least 65,535.
     pub stream_window: u32,
-    /// The same for all streams together.
+    /// Receive window for the whole connection, in bytes.
     pub connection_window: u32,
-    /// So many calls may be open at a time.
+    /// Maximum number of concurrent streams.
     pub streams_max: u32,
-    /// The most bytes of a request's headers.
+    /// Maximum size of a request's headers.
     pub head_bytes_max: u32,
-    /// How a dead client is noticed.
+    /// Keep-alive pings for detecting dead clients.
     pub pings: Option<KeepAlive>,
 }
 
-/// A client that is silent for `interval` gets a ping. If it is then silent for `timeout`, the connection ends.
+/// Keep-alive ping settings.
 #[derive(Clone, Copy, Debug)]
 pub struct KeepAlive {
-    /// Before the ping.
+    /// Idle time before a ping is sent.
     pub interval: Duration,
-    /// After the ping.
+    /// Time to wait for any data after a ping before closing the connection.
     pub timeout: Duration,
 }

@@ -3,7 +3,8 @@
 /// Granularity of reservations. A connection below one step never touches the budget, which all threads share.
 const STEP_BYTES: usize = 32 << 10;
 
-/// Sets a connection's reservation in a shared budget to a number of bytes. Returns false if the budget lacks them. Shrinking must succeed.
+/// Resizes a connection's reservation in a shared budget, in bytes. Returns false if that would exceed the budget. Shrinking must
+/// succeed.
 pub type MemoryReservation = Box<dyn FnMut(usize) -> bool + Send>;
 
 #[derive(Default)]

@@ -17,7 +17,7 @@ const fn wrong(why: &'static str) -> ConnectionError {
 }
 
 impl ConnectionState {
-    /// Takes the whole frames with which `bytes` begin. Returns how many bytes those are.
+    /// Processes the complete frames at the start of `bytes`. Returns the number of bytes consumed.
     pub(crate) fn receive(&mut self, bytes: &[u8]) -> Result<usize, ConnectionError> {
         let (mut taken, send_window) = (0, self.initial_send_window);
         while let Some(frame) = Frame::read(&bytes[taken..])? {
@@ -41,9 +41,9 @@ impl ConnectionState {
             return self.on_continuation(unfinished, frame);
         }
         match (frame.kind, frame.stream) {
-            (DATA | HEADERS | PRIORITY | RST_STREAM, 0) => Err(wrong("a frame of a stream names none")),
-            (SETTINGS | PING | GOAWAY, 1..) => Err(wrong("a frame of the connection names a stream")),
-            (DATA | RST_STREAM | WINDOW_UPDATE, id) if id > self.last_stream => Err(wrong("a frame's stream was not opened")),
+            (DATA | HEADERS | PRIORITY | RST_STREAM, 0) => Err(wrong("frame requires a nonzero stream id")),
+            (SETTINGS | PING | GOAWAY, 1..) => Err(wrong("connection-level frame has a stream id")),
+            (DATA | RST_STREAM | WINDOW_UPDATE, id) if id > self.last_stream => Err(wrong("frame on an idle stream")),
             (DATA, _) => self.on_data(frame),
             (HEADERS, _) => self.on_headers(frame),
             (RST_STREAM, id) => frame.fixed::<4>().map(|_| self.cancel(id)),
@@ -52,14 +52,14 @@ impl ConnectionState {
             (WINDOW_UPDATE, _) => self.on_window_update(frame),
             (PRIORITY, _) => self.on_priority(frame),
             (PUSH_PROMISE, _) => Err(wrong("a client cannot push")),
-            (CONTINUATION, _) => Err(wrong("CONTINUATION follows no HEADERS")),
-            // GOAWAY is about streams that a server opens. Unknown kinds are ignored (§4.1).
+            (CONTINUATION, _) => Err(wrong("CONTINUATION without HEADERS")),
+            // A client's GOAWAY only affects server-initiated streams. Unknown frame types are ignored (§4.1).
             _ => Ok(()),
         }
     }
 
     fn on_data(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        // Padding counts, too (§6.9.1).
+        // Padding counts toward flow control (§6.9.1).
         let (id, counted, content) = (frame.stream, frame.payload.len(), frame.content()?);
         if !self.window.admit(counted) {
             return Err(ConnectionError(ErrorCode::FlowControl, "more data than the connection's window allows"));
@@ -91,7 +91,7 @@ impl ConnectionState {
     fn on_headers(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         let (stream, ends_stream, block) = (frame.stream, frame.has(END_STREAM), frame.content()?);
         if stream.is_multiple_of(2) {
-            return Err(wrong("a client's streams have odd numbers"));
+            return Err(wrong("client stream ids must be odd"));
         }
         let start = BlockStart { stream, ends_stream, depends_on_itself: frame.depends_on_itself() };
         if frame.has(END_HEADERS) {
@@ -102,12 +102,12 @@ impl ConnectionState {
 
     fn on_continuation(&mut self, mut head: UnfinishedHead, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         if (frame.kind, frame.stream) != (CONTINUATION, head.start.stream) {
-            return Err(wrong("another frame stands between those of one block of headers"));
+            return Err(wrong("header block interrupted by another frame"));
         }
         if head.block.len() + frame.payload.len() > self.settings.head_bytes_max as usize {
             return Err(ConnectionError(
                 ErrorCode::EnhanceYourCalm,
-                "a block of headers is longer than SETTINGS_MAX_HEADER_LIST_SIZE",
+                "header block exceeds SETTINGS_MAX_HEADER_LIST_SIZE",
             ));
         }
         head.block.extend_from_slice(frame.payload);
@@ -118,7 +118,7 @@ impl ConnectionState {
         self.await_continuation(head, frame.payload.len())
     }
 
-    /// A block cannot be skipped (§4.3), so the connection ends if there is no memory for it.
+    /// A header block cannot be skipped (§4.3), so exceeding the memory limit here is a connection error.
     fn await_continuation(&mut self, head: UnfinishedHead, added_bytes: usize) -> Result<(), ConnectionError> {
         if !self.memory.charge(added_bytes) {
             return Err(ConnectionError(ErrorCode::EnhanceYourCalm, "the memory limit for requests is reached"));
@@ -127,12 +127,12 @@ impl ConnectionState {
         Ok(())
     }
 
-    /// A block is read even if its call is refused: later ones refer to it (§4.3).
+    /// Decodes the block even if the stream is rejected: later blocks depend on its dynamic table updates (§4.3).
     fn on_block(&mut self, start: BlockStart, block: &[u8]) -> Result<(), ConnectionError> {
         let BlockStart { stream: id, ends_stream, depends_on_itself } = start;
         let mut head = HeadBuilder::new(self.settings.head_bytes_max as usize);
         let read = self.table.read(block, |header| head.add(header));
-        read.ok_or(ConnectionError(ErrorCode::Compression, "a block of headers cannot be read"))?;
+        read.ok_or(ConnectionError(ErrorCode::Compression, "invalid HPACK header block"))?;
         head.is_malformed |= depends_on_itself;
         if id <= self.last_stream {
             return self.on_trailers(id, ends_stream && head.is_valid_as_trailers());
@@ -143,7 +143,7 @@ impl ConnectionState {
             Some(head) if ends_stream && head.content_length.is_some_and(|length| length > 0) => {
                 self.reset(id, ErrorCode::Protocol)
             }
-            // The client may try such a call again (§8.7).
+            // REFUSED_STREAM tells the client that a retry is safe (§8.7).
             Some(_) if self.phase == ConnectionPhase::Draining || self.streams.len() >= self.settings.streams_max as usize => {
                 self.reset(id, ErrorCode::RefusedStream);
             }
@@ -157,7 +157,7 @@ impl ConnectionState {
         Ok(())
     }
 
-    /// Trailers end a request (§8.1). Nobody here needs what they say.
+    /// Trailers end a request (§8.1). Their content is discarded.
     fn on_trailers(&mut self, id: u32, is_valid: bool) -> Result<(), ConnectionError> {
         match self.streams.get_mut(&id) {
             None if id <= self.last_reset => {}
@@ -186,7 +186,7 @@ impl ConnectionState {
             return frame.fixed::<0>().map(drop);
         }
         let (settings, []) = frame.payload.as_chunks::<6>() else {
-            return Err(ConnectionError(ErrorCode::FrameSize, "a setting does not have six bytes"));
+            return Err(ConnectionError(ErrorCode::FrameSize, "SETTINGS length is not a multiple of 6"));
         };
         for &[a, b, ref value @ ..] in settings {
             match (u16::from_be_bytes([a, b]), u32::from_be_bytes(*value)) {
@@ -195,7 +195,7 @@ impl ConnectionState {
                 (INITIAL_WINDOW_SIZE, size) if size > NUMBER_MAX => {
                     return Err(ConnectionError(ErrorCode::FlowControl, "SETTINGS_INITIAL_WINDOW_SIZE is 2^31 or more"));
                 }
-                // It changes the windows of open streams, too (§6.9.2).
+                // Also adjusts the windows of open streams (§6.9.2).
                 (INITIAL_WINDOW_SIZE, size) => self.initial_send_window = size.into(),
                 (MAX_FRAME_SIZE, size) if !(PAYLOAD_MAX..1 << 24).contains(&(size as usize)) => {
                     return Err(wrong("SETTINGS_MAX_FRAME_SIZE is not between 2^14 and 2^24"));
@@ -222,9 +222,9 @@ impl ConnectionState {
         if id == 0 {
             self.send_window += more;
             return match more {
-                0 => Err(wrong("a window grows by nothing")),
+                0 => Err(wrong("WINDOW_UPDATE with zero increment")),
                 _ if self.send_window > NUMBER_MAX.into() => {
-                    Err(ConnectionError(ErrorCode::FlowControl, "a window grows to 2^31 or more"))
+                    Err(ConnectionError(ErrorCode::FlowControl, "flow-control window overflow"))
                 }
                 _ => Ok(()),
             };

@@ -35,7 +35,7 @@ impl Responder {
         AbortHandle { shared: self.shared.clone(), stream: self.stream }
     }
 
-    /// Sends any answer. Its body is asked for more only when the client has had room for all before.
+    /// Streams a response. Polls the body for the next frame only after flow control has admitted the previous one.
     pub async fn respond<B: Body<Data = Bytes> + Unpin>(mut self, response: Response<B>) {
         let (mut head, mut body) = response.into_parts();
         if body.is_end_stream() {
@@ -47,7 +47,7 @@ impl Responder {
         self.begin(&EncodedResponseHeaders::head(head.status, &head.headers));
         drop(head);
         loop {
-            // A body that is always ready leaves other calls their turn.
+            // Keep an always-ready body from starving other calls.
             consume_budget().await;
             let mut data = match poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
                 None => return self.end(),
@@ -63,23 +63,23 @@ impl Responder {
         }
     }
 
-    /// Sends a whole answer at once if the client has room for it. False: nothing was sent.
+    /// Sends a complete response if flow control allows it. Otherwise sends nothing and returns false.
     pub fn try_whole(&mut self, head: &EncodedResponseHeaders, data: &[u8], trailers: &EncodedResponseHeaders) -> bool {
         self.ended = self.shared.change(|state| state.send_whole(self.stream, head, data, trailers));
         self.ended
     }
 
-    /// Begins an answer.
+    /// Sends the response headers.
     pub fn begin(&mut self, head: &EncodedResponseHeaders) {
         self.shared.change(|state| state.send_headers(self.stream, head, false));
     }
 
-    /// Sends data, and takes what was sent off `data`. Ready when that is all.
+    /// Sends `data`, advancing it past the bytes sent. Returns `Ready` once it is empty.
     pub fn poll_send(&mut self, cx: &Context<'_>, data: &mut Bytes) -> Poll<()> {
         self.shared.change(|state| state.poll_send(self.stream, data, cx.waker()))
     }
 
-    /// Ends an answer with trailers, or sends one that is a head alone.
+    /// Ends the response with trailers, or sends a headers-only response.
     pub fn end_with(mut self, block: &EncodedResponseHeaders) {
         self.ended = true;
         self.shared.change(|state| state.send_headers(self.stream, block, true));

@@ -1,4 +1,4 @@
-//! The frames that a server sends.
+//! Encodes outgoing frames.
 
 use crate::frame::{
     self, CONTINUATION, ConnectionError, DATA, END_HEADERS, END_STREAM, ErrorCode, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE,
@@ -9,14 +9,14 @@ use crate::state::{ConnectionPhase, ConnectionState, FIRST_WINDOW, wake};
 use bytes::{Buf, Bytes};
 use std::task::{Poll, Waker};
 
-/// No data is added to what waits for the socket once that is so many bytes.
+/// Output buffer size, in bytes, at which no more DATA frames are queued.
 const BUFFERED_MAX: usize = 64 << 10;
 
-/// The answer to this ping shows that the client has read the GOAWAY before it.
+/// Payload of the ping that follows the first GOAWAY. Its ACK shows that the client has read the GOAWAY.
 pub(crate) const WARNING_PING: [u8; 8] = *b"good-bye";
 
 impl ConnectionState {
-    /// A server's preface (RFC 9113 §3.4).
+    /// Sends the server connection preface (RFC 9113 §3.4).
     pub(crate) fn send_preface(&mut self) {
         let mut payload = Vec::new();
         for (setting, value) in [
@@ -37,7 +37,7 @@ impl ConnectionState {
         }
     }
 
-    /// Sends headers. Flow control does not hold them back (§5.2.1).
+    /// Sends headers, which are not subject to flow control (§5.2.1).
     pub(crate) fn send_headers(&mut self, id: u32, EncodedResponseHeaders(block): &EncodedResponseHeaders, ends_stream: bool) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         stream.has_sent_headers = true;
@@ -54,7 +54,7 @@ impl ConnectionState {
         }
     }
 
-    /// Sends as much of `data` as there is room for, and takes that off. Ready when nothing is left, or the stream is gone.
+    /// Sends as much of `data` as capacity allows, and advances it. Returns `Ready` once it is empty or the stream is closed.
     pub(crate) fn poll_send(&mut self, id: u32, data: &mut Bytes, waker: &Waker) -> Poll<()> {
         let room = self.room();
         let Some(stream) = self.streams.get_mut(&id) else { return Poll::Ready(()) };
@@ -78,7 +78,7 @@ impl ConnectionState {
         Poll::Pending
     }
 
-    /// Sends a whole answer if there is room for all of it, or else nothing.
+    /// Sends a complete response if there is capacity for all of it. Otherwise sends nothing and returns false.
     pub(crate) fn send_whole(
         &mut self,
         id: u32,
@@ -99,7 +99,7 @@ impl ConnectionState {
         true
     }
 
-    /// Ends an answer that has no trailers.
+    /// Ends a response without trailers.
     pub(crate) fn send_end(&mut self, id: u32) {
         if self.streams.contains_key(&id) {
             frame::write(&mut self.out, DATA, END_STREAM, id, &[]);
@@ -107,21 +107,22 @@ impl ConnectionState {
         }
     }
 
-    /// Closes an answered stream. If the client is still sending its request, RST_STREAM with NO_ERROR asks it to stop (§8.1).
+    /// Closes a stream after its response. If the client is still sending its request, RST_STREAM with NO_ERROR asks it to stop
+    /// (§8.1).
     fn answered(&mut self, id: u32) {
         if self.close(id) == Some(false) {
             self.reset(id, ErrorCode::NoError);
         }
     }
 
-    /// Wakes as many blocked streams as there is room for, in the order in which they came.
+    /// Wakes blocked streams in FIFO order, up to the available send capacity.
     pub(crate) fn unblock(&mut self) {
         let mut room = self.room();
         while room > 0
             && let Some(id) = self.blocked.pop_front()
         {
             if let Some(stream) = self.streams.get_mut(&id) {
-                // It may have been woken by something else, and sent all.
+                // The stream may have been woken for another reason and already sent its data.
                 let bytes = std::mem::take(&mut stream.blocked_bytes);
                 room = room.saturating_sub(if stream.writer.is_some() { bytes } else { 0 });
                 wake(&mut stream.writer);
@@ -129,7 +130,7 @@ impl ConnectionState {
         }
     }
 
-    /// So many bytes of data may be sent now, on any streams.
+    /// The number of DATA bytes that can be sent now, across all streams.
     fn room(&self) -> usize {
         BUFFERED_MAX.saturating_sub(self.out.len()).min(usize::try_from(self.send_window).unwrap_or(0))
     }
@@ -138,7 +139,7 @@ impl ConnectionState {
         frame::write(&mut self.out, PING, 0, 0, &[0; 8]);
     }
 
-    /// The first step of an end that loses no call (§6.8): calls that are on their way are still taken.
+    /// First phase of a graceful shutdown (§6.8): requests already in flight are still accepted.
     pub(crate) fn begin_shutdown(&mut self) {
         if matches!(self.phase, ConnectionPhase::Greeting | ConnectionPhase::Open) {
             self.phase = ConnectionPhase::Warned;
@@ -147,13 +148,13 @@ impl ConnectionState {
         }
     }
 
-    /// The second step.
+    /// Second phase of a graceful shutdown: sends the final GOAWAY and rejects new streams.
     pub(crate) fn drain(&mut self) {
         self.phase = ConnectionPhase::Draining;
         self.go_away(self.last_stream, ErrorCode::NoError, "");
     }
 
-    /// The last words to a client that broke a rule.
+    /// Reports a connection error to the client with GOAWAY.
     pub(crate) fn refuse(&mut self, ConnectionError(code, why): ConnectionError) {
         self.go_away(self.last_stream, code, why);
     }

@@ -9,60 +9,59 @@ use bytes::{Bytes, BytesMut};
 use std::collections::{HashMap, VecDeque};
 use std::task::{Poll, Waker};
 
-/// Every window is this large until a setting or an update says otherwise (RFC 9113 §6.9.2).
+/// The initial flow-control window, before any SETTINGS or WINDOW_UPDATE (RFC 9113 §6.9.2).
 pub(crate) const FIRST_WINDOW: u32 = 65_535;
 
 /// A map from stream id to a value.
 pub(crate) type ByStream<T> = HashMap<u32, T, foldhash::fast::RandomState>;
 
-/// A connection.
+/// The protocol state of a connection.
 ///
-/// Invariant: a stream is in `streams` from its headers until its answer has ended or either side has reset it.
+/// Invariant: a stream is in `streams` from its request headers until its response ends or either side resets it.
 pub(crate) struct ConnectionState {
     pub(crate) settings: ConnectionSettings,
     pub(crate) phase: ConnectionPhase,
     pub(crate) streams: ByStream<Stream>,
-    /// The newest stream that the client has opened.
+    /// The highest stream id that the client has opened.
     pub(crate) last_stream: u32,
     /// The highest stream that the server has reset. Frames for closed streams up to it may have been in flight, and are ignored (§5.1).
     pub(crate) last_reset: u32,
     pub(crate) memory: MemoryAccount,
     pub(crate) table: DynamicTable,
-    /// Headers whose last frame has not arrived.
+    /// A header block awaiting CONTINUATION frames.
     pub(crate) unfinished: Option<UnfinishedHead>,
-    /// What the calls' owner has not been told yet.
+    /// Events that the connection task has not processed yet.
     pub(crate) events: Vec<Event>,
-    /// What the client may send.
+    /// The connection-level receive window.
     pub(crate) window: ReceiveWindow,
-    /// Frames that wait for the socket.
+    /// Encoded frames not yet written to the socket.
     pub(crate) out: Vec<u8>,
-    /// So many bytes of data may be sent on all streams together.
+    /// The connection-level send window, in bytes.
     pub(crate) send_window: i64,
-    /// What each stream may send beside its own `send_window`: the client's setting.
+    /// The client's SETTINGS_INITIAL_WINDOW_SIZE, which is added to each stream's `send_window`.
     pub(crate) initial_send_window: i64,
-    /// Streams that wait for the connection's credit or for room in `out`, in turn.
+    /// FIFO queue of streams waiting for connection-level credit or for space in `out`.
     pub(crate) blocked: VecDeque<u32>,
-    /// The client has set the size of its table, and waits to hear how much of it is used (RFC 7541 §4.2).
+    /// The client set its header table size, so the next block must start with a size update (RFC 7541 §4.2).
     pub(crate) owes_table_size: bool,
 }
 
-/// The phase of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ConnectionPhase {
-    /// The client's settings have not arrived.
+    /// The client's first SETTINGS frame has not arrived.
     Greeting,
     Open,
-    /// The client was told to open no more streams. Some may be on their way.
+    /// The first GOAWAY was sent. New streams may still be in flight.
     Warned,
-    /// The client has heard that. The connection ends with the last call.
+    /// The client has seen the GOAWAY. The connection closes after the last call.
     Draining,
 }
 
-/// One call.
+/// The state of one stream.
 pub(crate) struct Stream {
-    /// What has arrived and was not read. It is copied here, so that a small frame keeps no large buffer alive.
+    /// Received data that the call has not read. Copied, so that a small frame does not pin a large buffer.
     pub(crate) unread: BytesMut,
-    /// The client has sent all.
+    /// Whether the client has sent END_STREAM.
     pub(crate) ended: bool,
     /// The part of `content-length` that has not arrived.
     pub(crate) expected_bytes: Option<u64>,
@@ -70,9 +69,9 @@ pub(crate) struct Stream {
     pub(crate) charged_bytes: usize,
     pub(crate) has_sent_headers: bool,
     pub(crate) window: ReceiveWindow,
-    /// Updates of the client's window minus what was sent.
+    /// The sum of WINDOW_UPDATE increments, minus the bytes sent.
     pub(crate) send_window: i64,
-    /// So many bytes wait in `blocked`; 0: it is not there.
+    /// Bytes pending while the stream is queued in `blocked`, or 0 if it is not queued.
     pub(crate) blocked_bytes: usize,
     pub(crate) reader: Option<Waker>,
     pub(crate) writer: Option<Waker>,
@@ -93,16 +92,16 @@ pub(crate) struct UnfinishedHead {
 
 pub(crate) enum Event {
     Opened(u32, Head),
-    /// Nobody waits for the answer any more.
+    /// The stream was reset, so its response is no longer needed.
     Reset(u32),
 }
 
 /// The flow-control window for data from the client, on a stream or on the connection (§5.2).
 pub(crate) struct ReceiveWindow {
     size: u32,
-    /// Bytes that have arrived since the client last got room for them …
+    /// Bytes received and not yet credited back with WINDOW_UPDATE.
     arrived: u32,
-    /// … and those of them that were read.
+    /// The part of `received` that has been consumed.
     read: u32,
 }
 
@@ -111,7 +110,7 @@ impl ReceiveWindow {
         ReceiveWindow { size, arrived: 0, read: 0 }
     }
 
-    /// Whether so many bytes more were allowed.
+    /// Accounts for received bytes. Returns false if they exceed the window.
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
         let fits = bytes <= (self.size - self.arrived) as usize;
         if fits {
@@ -120,7 +119,7 @@ impl ReceiveWindow {
         fits
     }
 
-    /// Bytes were read. The client hears of that in steps of a quarter.
+    /// Marks bytes as consumed. Sends WINDOW_UPDATE once they reach a quarter of the window.
     pub(crate) fn release(&mut self, bytes: usize, stream: u32, out: &mut Vec<u8>) {
         self.read += bytes as u32;
         if self.read >= self.size / 4 {
@@ -157,7 +156,7 @@ impl Stream {
 
 impl ConnectionState {
     pub(crate) fn new(settings: ConnectionSettings) -> ConnectionState {
-        assert!(settings.stream_window.min(settings.connection_window) >= FIRST_WINDOW, "windows only grow: {settings:?}");
+        assert!(settings.stream_window.min(settings.connection_window) >= FIRST_WINDOW, "windows must be at least the default size: {settings:?}");
         let mut state = ConnectionState {
             settings,
             phase: ConnectionPhase::Greeting,
@@ -179,7 +178,8 @@ impl ConnectionState {
         state
     }
 
-    /// Waits until `count` bytes of a request are there, or no more will come. Returns what is there; `None`: the stream is gone.
+    /// Waits until `count` body bytes are buffered or the request ends. Returns the buffered bytes, or `None` if the stream is
+    /// closed.
     pub(crate) fn poll_unread(&mut self, id: u32, count: usize, waker: &Waker) -> Poll<Option<&[u8]>> {
         let Some(stream) = self.streams.get_mut(&id) else { return Poll::Ready(None) };
         if stream.unread.len() >= count || stream.ended {
@@ -189,7 +189,7 @@ impl ConnectionState {
         Poll::Pending
     }
 
-    /// Takes all that has arrived of a request.
+    /// Takes all buffered body bytes of a stream.
     pub(crate) fn take_unread(&mut self, id: u32) -> Bytes {
         let Some(stream) = self.streams.get_mut(&id) else { return Bytes::new() };
         let bytes = std::mem::take(&mut stream.unread).freeze();
@@ -213,14 +213,14 @@ impl ConnectionState {
         fits
     }
 
-    /// Ends a stream, and tells the client why (§5.4.2).
+    /// Sends RST_STREAM and cancels the stream (§5.4.2).
     pub(crate) fn reset(&mut self, id: u32, code: ErrorCode) {
         frame::write(&mut self.out, RST_STREAM, 0, id, &(code as u32).to_be_bytes());
         self.last_reset = self.last_reset.max(id.min(self.last_stream));
         self.cancel(id);
     }
 
-    /// Ends a stream before its answer has.
+    /// Closes a stream before its response is complete.
     pub(crate) fn cancel(&mut self, id: u32) {
         if self.close(id).is_some() {
             self.events.push(Event::Reset(id));
@@ -233,12 +233,12 @@ impl ConnectionState {
         }
     }
 
-    /// Forgets a stream. Returns whether the client had sent all, if the stream was open.
+    /// Removes a stream. Returns whether its request was complete, or `None` if it was not open.
     pub(crate) fn close(&mut self, id: u32) -> Option<bool> {
         let Stream { unread, ended, charged_bytes, blocked_bytes, mut reader, mut writer, .. } = self.streams.remove(&id)?;
         self.memory.release(unread.len() + charged_bytes);
         self.window.release(unread.len(), 0, &mut self.out);
-        // A client that gives no credit may cancel any number of blocked calls.
+        // Prune stale entries: a client that withholds credit can cancel any number of blocked calls.
         if blocked_bytes > 0 && self.blocked.len() > 2 * self.streams.len() {
             self.blocked.retain(|id| self.streams.contains_key(id));
         }

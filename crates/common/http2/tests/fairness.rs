@@ -1,4 +1,4 @@
-//! A long answer leaves room for the other connections of its thread, and short ones share a write.
+//! A large response does not starve other connections on its thread, and small responses are batched into one write.
 
 use crate::support::*;
 use std::io::Write;
@@ -10,10 +10,10 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 const ANSWER_BYTES: usize = 16 << 20;
-/// When so much of the answer is written, another client sends something.
+/// Response offset at which a second client sends a byte.
 const MEANWHILE_BYTES: usize = 1 << 20;
 
-/// A client that takes whatever it is sent at once.
+/// A mock socket that accepts every write immediately.
 struct QuickClient {
     unsent: Vec<u8>,
     taken: Arc<AtomicUsize>,

@@ -1,4 +1,4 @@
-//! The rules of RFC 9113, and where Go's server does not keep them.
+//! RFC 9113 conformance, and the deviations that match Go's server.
 
 use crate::support::*;
 use http2::{ConnectionSettings, KeepAlive};
@@ -45,7 +45,7 @@ async fn grpc_headers_are_accepted_as_in_go() {
         (("connection", "close"), Err(PROTOCOL_ERROR)),
         (("fine", "yes"), Ok(r#"{"fine": "yes"}"#)),
     ] {
-        // The path lacks its slash. The second time all are known by their numbers: the newest of the table is 62.
+        // The path has no leading slash. The second block sends the same headers by index; 62 is the newest table entry.
         for block in [
             block(&[(":path", "headers"), odd, ("content-type", "application/grpc")]),
             vec![0x83, 0x80 | 64, 0x80 | 63, 0x80 | 62],
@@ -72,14 +72,14 @@ async fn a_block_may_come_in_several_frames_with_padding_and_priority_byte_by_by
         tokio::task::yield_now().await;
     }
     assert_eq!(client.answer(1).await.unwrap(), r#"{"a": "one", "b": "two"}"#);
-    // The request has not ended, and need not.
+    // The request is still open, so the server resets it with NO_ERROR.
     assert_eq!(client.until(|frame| frame.kind == RST_STREAM).await.payload, [0; 4]);
 }
 
 #[tokio::test]
 async fn frames_are_found_wherever_the_reads_end() {
     let pings = [[2; 8], [3; 8], [4; 8]];
-    // An empty frame of an unknown kind follows each.
+    // Each ping is followed by an empty frame of an unknown type.
     let bytes = pings.map(|ping| [frame(PING, 0, 0, &ping), frame(0xee, 0, 0, &[])].concat()).concat();
     let (mut client, _server) = Client::connect(USUAL).await;
     for size in 1..bytes.len() {
@@ -115,7 +115,7 @@ async fn a_mistake_that_concerns_the_connection_ends_it_with_a_reason() {
         ([frame(HEADERS, 0, 1, &[]), frame(PING, 0, 0, &[0; 8])].concat(), PROTOCOL_ERROR),
         (frame(CONTINUATION, 0, 1, &[]), PROTOCOL_ERROR),
         (endless, ENHANCE_YOUR_CALM),
-        // Huffman code that is padded with zeros.
+        // A Huffman string padded with zeros.
         (frame(HEADERS, WHOLE, 1, &[1, 0x81, 0x18]), COMPRESSION_ERROR),
         ([ask(5, "/never"), ask(3, "/never")].concat(), PROTOCOL_ERROR),
         ([open(1, "/never"), frame(RST_STREAM, 0, 1, &[0; 4]), ask(1, "/never")].concat(), STREAM_CLOSED),
@@ -157,7 +157,7 @@ async fn a_mistake_on_one_stream_ends_that_one() {
         let (mut client, server) = Client::connect(USUAL).await;
         client.say(&[&bytes.concat()[..], &ask(3, "/headers")].concat()).await;
         assert_eq!((client.answer(1).await, client.answer(3).await), (Err(code), Ok("{}".to_owned())));
-        assert_eq!(Arc::strong_count(&server.waiting), 1, "its call is dropped");
+        assert_eq!(Arc::strong_count(&server.waiting), 1, "call was not dropped");
     }
 }
 
@@ -184,7 +184,7 @@ async fn no_more_is_sent_than_both_windows_allow_and_a_setting_changes_those_of_
     for (said, sent) in [
         ([window(10), ask(1, "/bytes/100000")].concat(), 10),
         (window(30), 20),
-        // Below nothing: an update first has to make up for that.
+        // The window goes negative, so the update must first cover the deficit.
         ([window(0), more(1, 35)].concat(), 5),
         (more(1, 1 << 20), 65_535 - 35),
         (more(0, 100), 100),
@@ -215,7 +215,7 @@ async fn a_client_that_asks_and_never_reads_is_held_up_and_served_again_when_it_
     let mut sent = 0;
     while let Ok(written) = timeout(Duration::from_millis(200), client.0.write(&pings[sent % pings.len()..])).await {
         sent += written.unwrap();
-        assert!(sent < 2 << 20, "the answers pile up");
+        assert!(sent < 2 << 20, "no backpressure: ping ACKs are accumulating");
     }
     for _ in 0..sent / 17 {
         assert_eq!(client.next().await.unwrap().kind, PING);
@@ -247,7 +247,7 @@ async fn a_client_stays_while_it_answers_pings_and_no_longer() {
     }
     assert!(
         began.elapsed() < 4 * pings.timeout,
-        "the next ping comes an interval after the answer, not a timeout after the last"
+        "the next ping must follow the ACK by the interval, not by the timeout"
     );
     assert_eq!(server.task.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
 }

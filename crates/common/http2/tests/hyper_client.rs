@@ -1,4 +1,4 @@
-//! A client that others wrote, and that ends a connection at any mistake of ours.
+//! Interoperability with hyper's client, which closes the connection on any protocol violation.
 
 use crate::support::{USUAL, serve};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Connections over pipes: with a client that others wrote, and frame by frame.
+//! Connection tests over in-memory pipes, using hyper's client and raw frames.
 
 mod fairness;
 mod frames;

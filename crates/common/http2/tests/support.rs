@@ -1,4 +1,4 @@
-//! A server with a few paths, and a client that says what it is told to.
+//! A test server and a raw-frame client.
 
 use bytes::Bytes;
 use http::{HeaderMap, Response};
@@ -35,21 +35,21 @@ pub(crate) const USUAL: ConnectionSettings = ConnectionSettings {
     pings: None,
 };
 
-/// The server's side.
+/// A handle to the test server.
 pub(crate) struct Server {
-    /// Each call of `/never` holds a copy.
+    /// Each pending `/never` call holds a clone.
     pub(crate) waiting: Arc<()>,
     pub(crate) shut_down: Arc<Notify>,
     pub(crate) task: JoinHandle<std::io::Result<()>>,
 }
 
-/// `/echo` answers with the request's body as it comes, `/headers` with its headers, `/bytes/N` with so many bytes.
+/// `/echo` streams the request body back, `/headers` returns the request headers, and `/bytes/N` returns N bytes.
 pub(crate) fn service(waiting: &Arc<()>) -> Service {
     let waiting = Arc::downgrade(waiting);
     Box::new(move |head, body, responder| {
         let waiting = waiting.clone();
         Box::pin(async move {
-            let mut request = head.into_request().expect("a path");
+            let mut request = head.into_request().expect("valid path");
             request.headers_mut().remove("content-type");
             match request.uri().path() {
                 "/echo" => {
@@ -62,7 +62,7 @@ pub(crate) fn service(waiting: &Arc<()>) -> Service {
                     std::future::pending().await
                 }
                 path => {
-                    let count = path.strip_prefix("/bytes/").expect("a path that is known").parse().unwrap();
+                    let count = path.strip_prefix("/bytes/").expect("known path").parse().unwrap();
                     responder.respond(Response::new(Full::new(Bytes::from(vec![7; count])))).await;
                 }
             }
@@ -91,7 +91,7 @@ pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8>
     [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// A POST whose headers the client remembers, as most do.
+/// Encodes the headers of a POST with incremental indexing, as most clients do.
 pub(crate) fn block(headers: &[(&str, &str)]) -> Vec<u8> {
     let mut block = vec![0x83, 0x86];
     for (name, value) in headers {
@@ -116,7 +116,7 @@ pub(crate) struct Frame {
 pub(crate) struct Client(pub(crate) DuplexStream);
 
 impl Client {
-    /// Greets, and reads the server's greeting.
+    /// Starts a server and completes the HTTP/2 handshake.
     pub(crate) async fn connect(settings: ConnectionSettings) -> (Client, Server) {
         let (socket, server) = serve(settings);
         let mut client = Client(socket);
@@ -129,10 +129,10 @@ impl Client {
         self.0.write_all(bytes).await.unwrap();
     }
 
-    /// `None`: the server has closed the connection.
+    /// Reads the next frame. Returns `None` if the server has closed the connection.
     pub(crate) async fn next(&mut self) -> Option<Frame> {
         let mut head = [0; 9];
-        timeout(Duration::from_secs(30), self.0.read_exact(&mut head)).await.expect("a frame, or the end").ok()?;
+        timeout(Duration::from_secs(30), self.0.read_exact(&mut head)).await.expect("frame or EOF before the timeout").ok()?;
         let [a, b, c, kind, flags, stream @ ..] = head;
         let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
         self.0.read_exact(&mut payload).await.unwrap();
@@ -141,20 +141,20 @@ impl Client {
 
     pub(crate) async fn until(&mut self, wanted: impl Fn(&Frame) -> bool) -> Frame {
         loop {
-            let frame = self.next().await.expect("an open connection");
+            let frame = self.next().await.expect("connection is open");
             if wanted(&frame) {
                 return frame;
             }
         }
     }
 
-    /// The answer's text, or the code with which its stream was reset.
+    /// Returns the response body, or the error code if the stream was reset.
     pub(crate) async fn answer(&mut self, stream: u32) -> Result<String, u8> {
         let frame = self.until(|frame| frame.stream == stream && [DATA, RST_STREAM].contains(&frame.kind)).await;
         if frame.kind == DATA { Ok(String::from_utf8(frame.payload).unwrap()) } else { Err(frame.payload[3]) }
     }
 
-    /// All frames that the server sends without hearing more. Two pings: calls run after the first was answered.
+    /// Collects frames until the server is idle. Needs two pings, because calls are polled after the first ACK is queued.
     pub(crate) async fn settle(&mut self) -> Vec<Frame> {
         let mut frames = Vec::new();
         for _ in 0..2 {
