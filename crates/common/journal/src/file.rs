@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!   journal        the latest lines: a timestamp, a space, and the output of `encode`
-//!   journal.old    those before them; replaced when `journal` has grown to 512 KiB
+//!   journal.old    the previous file; replaced when `journal` reaches 512 KiB
 //! ```
 //!
-//! Where other programs look after the folder, too, it goes by a name that says whose it is.
+//! In a directory shared with other programs, the file has a different name that identifies its owner.
 //!
-//! It is synced when its writer finds the time. A power failure may tear the last line or take the last few; nothing depends on them.
+//! Syncing is best effort. A power failure may tear the last line or lose the last few; nothing depends on them.
 
 use std::{fmt, io};
 use storage::{Disk, DiskOperation, Fault, File, escape_controls, fault};
@@ -19,7 +19,7 @@ const BYTES_MAX: u64 = 512 << 10;
 /// One line of the journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JournalLine {
-    /// When, as it was written.
+    /// The timestamp, unparsed.
     pub time: String,
     /// The rest of the line.
     pub text: String,
@@ -36,22 +36,22 @@ pub struct Journal {
     disk: Disk,
     name: &'static str,
     file: File,
-    /// The one before it, if its last lines are not synced yet.
+    /// The rotated file, until its last lines are synced.
     unsynced: Option<File>,
     length: u64,
-    /// What each file begins with.
+    /// The first line of each new file.
     heading: Option<String>,
-    /// Whether the folder may not know of the file yet.
+    /// Whether the file's directory entry still needs a sync.
     is_new: bool,
 }
 
 impl Journal {
-    /// Opens the journal of a member, to append to it.
+    /// Opens a member's journal for appending.
     pub fn open(disk: &Disk) -> Result<Journal, Fault> {
         Journal::open_as(disk, FILE)
     }
 
-    /// Opens the journal that goes by the name `name` in its folder.
+    /// Like [`Journal::open`], with a custom file name.
     pub fn open_as(disk: &Disk, name: &'static str) -> Result<Journal, Fault> {
         let (file, is_new) = match disk.open(name) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => (disk.create(name), true),
@@ -61,19 +61,19 @@ impl Journal {
         let length = file.len().map_err(fault(disk, DiskOperation::Read, name))?;
         let mut journal = Journal { disk: disk.clone(), name, file, unsynced: None, length, heading: None, is_new };
         if length > 0 {
-            // The last line may be torn: whatever is left of it ends here.
+            // Terminate the last line, which may be torn.
             journal.write(b"\n")?;
         }
         Ok(journal)
     }
 
-    /// Adds a line to the journal of a member that is not running, for example to say why it is not. Writes nothing if there is no journal or if a
-    /// process has locked the folder. Does not repeat a line, so that a restart loop cannot fill the journal.
+    /// Appends a line to the journal of a stopped member, for example to record a startup failure. Does nothing if there is no
+    /// journal or the directory is locked. Skips a duplicate of the last line, so that a restart loop cannot fill the journal.
     pub fn add(disk: &Disk, time: &str, text: &str) -> Result<(), Fault> {
         Journal::add_as(disk, LOCK, FILE, time, text)
     }
 
-    /// The same for the journal that goes by the name `name`, in a folder that `lock` keeps others from.
+    /// Like [`Journal::append_offline`], with custom lock and journal file names.
     pub fn add_as(disk: &Disk, lock: &str, name: &'static str, time: &str, text: &str) -> Result<(), Fault> {
         let Some(last) = Journal::tail_of(disk, name, 1)?.pop() else { return Ok(()) };
         let Ok(_lock) = disk.lock(lock) else { return Ok(()) };
@@ -106,7 +106,7 @@ impl Journal {
         Ok(())
     }
 
-    /// What was written survives a power failure from now on.
+    /// Makes all appended lines durable.
     pub fn sync(&mut self) -> Result<(), Fault> {
         if let Some(file) = self.unsynced.take() {
             file.sync().map_err(fault(&self.disk, DiskOperation::Sync, &old(self.name)))?;
@@ -124,7 +124,7 @@ impl Journal {
         Journal::tail_of(disk, FILE, count)
     }
 
-    /// The last lines of the journal that goes by the name `name`.
+    /// Like [`Journal::tail`], with a custom file name.
     pub fn tail_of(disk: &Disk, name: &str, count: usize) -> Result<Vec<JournalLine>, Fault> {
         let mut lines = Vec::new();
         for path in [&*old(name), name] {
@@ -159,12 +159,11 @@ fn one_line(text: &str) -> String {
     escape_controls(&text.replace(['\n', '\r'], " "), &['\t'])
 }
 
-/// What the journal before this one is called.
 fn old(name: &str) -> String {
     format!("{name}.old")
 }
 
-/// A line; `None` if a crash has left only a part of it.
+/// Parses a line. Returns `None` if a crash left it malformed.
 fn parse(line: &[u8]) -> Option<JournalLine> {
     let (time, text) = std::str::from_utf8(line).ok()?.split_once(' ')?;
     Some(JournalLine { time: time.to_owned(), text: text.to_owned() })
