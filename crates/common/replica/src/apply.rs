@@ -1,6 +1,7 @@
 //! Applies committed entries to the state machine.
 //!
-//! A command that takes long is applied in parts, one a turn ([`StateMachine::begin_apply`]): reads go on in between, and so does the protocol if it shares the thread.
+//! A long-running command is applied incrementally, one step per loop iteration ([`StateMachine::begin_apply`]). Reads run
+//! between steps, as does the protocol if it shares the thread.
 
 use crate::{Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId};
 use alloc::collections::VecDeque;
@@ -8,19 +9,19 @@ use alloc::format;
 use alloc::vec::Vec;
 use consensus::{Entry, EntryKind, Position, Role, StateMachine};
 
-/// After this many bytes of entries, and of answers to them, the replica lets the driver look at its other work first.
+/// Bytes of entries and responses after which the replica yields to the driver.
 const APPLY_BYTES_PER_PAUSE: usize = 4 << 20;
 
 /// The queue of entries to apply.
 pub(crate) struct ApplyQueue<Event> {
-    /// Those that it has not begun with.
+    /// Entries that have not been started.
     entries: VecDeque<Entry>,
     unfinished: Option<UnfinishedCommand<Event>>,
-    /// Whether a part was applied in this turn.
+    /// Whether an incremental step has run in this loop iteration.
     had_part: bool,
 }
 
-/// A command that the machine has begun to apply.
+/// A partially applied command.
 struct UnfinishedCommand<Event> {
     id: Option<RequestId>,
     position: Position,
@@ -34,7 +35,7 @@ impl<Event> Default for ApplyQueue<Event> {
 }
 
 impl<Event> ApplyQueue<Event> {
-    /// From now on, there is room for another part.
+    /// Allows the next incremental step.
     pub(crate) fn begin_turn(&mut self) {
         self.had_part = false;
     }
@@ -51,7 +52,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.apply_entries(effects);
     }
 
-    /// Does the next part of a command that was begun in an earlier turn, and what waits behind it.
+    /// Runs the next step of a partially applied command. If that completes it, applies the queued entries.
     pub(crate) fn continue_applying(&mut self, effects: &mut Effects<M>) {
         if self.applying.had_part {
             return;
@@ -63,7 +64,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// Applies what there is, up to a command that takes longer than this turn has room for.
+    /// Applies queued entries until a command cannot finish in this loop iteration.
     fn apply_entries(&mut self, effects: &mut Effects<M>) {
         while !self.applying.is_unfinished()
             && let Some(entry) = self.applying.entries.pop_front()
@@ -83,7 +84,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// False if the entry cannot be understood, and the member has to stop: to skip it would make it differ from the others.
+    /// Returns false if the entry cannot be decoded. The member must then stop, because skipping the entry would make it diverge.
     fn apply(&mut self, entry: &Entry, effects: &mut Effects<M>) -> bool {
         let before = self.machine.applied();
         let position = entry.position;
@@ -92,12 +93,12 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             Ok(decoded) => decoded,
             Err(why) => {
                 self.stopped = true;
-                effects.push(Effect::Stop(format!("the log's entry {position} cannot be applied: {why}")));
+                effects.push(Effect::Stop(format!("cannot apply log entry {position}: {why}")));
                 return false;
             }
         };
         self.since_snapshot.add(entry);
-        // Nothing of an earlier epoch is applied any more.
+        // No entry of an earlier epoch can follow.
         let begins_epoch = position.epoch > before.epoch;
         match command {
             None => self.machine.skip(position),
@@ -107,7 +108,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
                 self.finish(UnfinishedCommand { id, position, events }, response, effects);
             }
         }
-        // A cluster's founders are known once the epoch of their entries is over.
+        // The initial membership is complete once the epoch of the bootstrap entries ends.
         if begins_epoch || entry.kind == EntryKind::Configuration {
             self.note_members(effects);
         }
@@ -117,7 +118,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         true
     }
 
-    /// Tells of a command that was applied. False if there is more to do for it: it waits for the next turn.
+    /// Emits the events and response of a completed command. Returns false if the command must continue in the next loop
+    /// iteration.
     fn finish(&mut self, applied: UnfinishedCommand<M::Event>, response: Option<M::Response>, effects: &mut Effects<M>) -> bool {
         let Some(response) = response else {
             self.applying.had_part = true;
@@ -135,8 +137,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         true
     }
 
-    /// A leader leads once it has applied what earlier epochs left: Raft's with its first entry, the no-op; Zab's, whose epochs
-    /// begin without an entry, when its next proposal is the epoch's first.
+    /// Notifies the state machine of leadership once all entries of earlier epochs are applied. In Raft, that is when the
+    /// leader's no-op is applied. A Zab epoch has no such entry, so there it is when the epoch's first proposal is allowed.
     pub(crate) fn begin_to_lead(&mut self) {
         if self.leading || self.role != Role::Leader {
             return;

@@ -1,33 +1,35 @@
-//! Decides when a leader's proposals wait for each other (Raft thesis §10.2.2).
+//! Proposal batching on the leader (Raft thesis §10.2.2).
 //!
-//! A round of replication costs every member a sync and several wake-ups, however few entries it has. So under load, proposals wait while
-//! several entries are uncommitted, and then go together. The wait is bounded, so rounds still overlap on a slow network.
+//! A replication round costs every member an fsync and several wake-ups, regardless of its size. Under load, new proposals are
+//! therefore held while several entries are uncommitted, and then sent as one batch. The delay is bounded, so rounds still
+//! overlap on a slow network.
 
 use consensus::{Instant, Position};
 use core::time::Duration;
 
-/// With fewer uncommitted entries nothing waits: one or two clients have nobody to share a round with.
+/// Minimum number of uncommitted entries for delaying proposals. Batching does not help with only one or two clients.
 const UNCOMMITTED_MIN: u64 = 2;
 
-/// The newest round of a leadership.
+/// The leader's latest replication round.
 #[derive(Clone, Copy)]
 pub(crate) struct ReplicationRound {
-    /// Its last entry.
+    /// The round's last entry.
     last: Position,
-    /// Nothing waits for it any longer than this.
+    /// When the round stops delaying later proposals.
     pub(crate) deadline: Instant,
 }
 
 impl ReplicationRound {
-    /// Nothing waits for this one.
+    /// A placeholder that never delays proposals.
     pub(crate) const NONE: ReplicationRound = ReplicationRound { last: Position::ZERO, deadline: Instant::ZERO };
 
-    /// `count` entries are proposed, from `first` on.
+    /// Starts a round of `count` entries at `first`.
     pub(crate) fn begin(first: Position, count: usize, now: Instant, delay_max: Duration) -> ReplicationRound {
         ReplicationRound { last: Position::new(first.epoch, first.index + count as u64 - 1), deadline: now + delay_max }
     }
 
-    /// Whether further proposals wait. They do not before the first commit of the epoch: their clients have waited for an election.
+    /// Whether to delay new proposals. Never before the epoch's first commit, since those clients have already waited for an
+    /// election.
     pub(crate) fn delays_next(&self, now: Instant, committed: Position) -> bool {
         now < self.deadline && committed.epoch == self.last.epoch && committed.index + UNCOMMITTED_MIN <= self.last.index
     }

@@ -9,15 +9,15 @@ use consensus::{DropReason, Position, StateMachine};
 pub(crate) struct PendingMemberChanges<R> {
     pub(crate) waiting: UnsentRequests<R>,
     offered: Option<OfferedChange<R>>,
-    /// The protocol refused the first of them when the machine stood here: an earlier change was not applied yet.
+    /// The applied position when the protocol rejected the first queued change because an earlier one was still unapplied.
     refused_at: Option<Position>,
 }
 
-/// A membership change that the protocol is judging.
+/// A membership change that awaits the protocol's decision.
 struct OfferedChange<R> {
     request: WriteRequest<R>,
     epoch: u64,
-    /// What was applied when it was offered.
+    /// The applied position at submission.
     applied: Position,
 }
 
@@ -34,7 +34,7 @@ impl<R> PendingMemberChanges<R> {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// Hands the protocol the next change, if it may take one by now.
+    /// Submits the next change if the protocol can accept one.
     pub(crate) fn hand_over_change(&mut self, effects: &mut Effects<M>) {
         let Some(next) = self.next() else {
             // The next leader may accept them.
@@ -58,7 +58,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     pub(crate) fn on_change_judged(&mut self, judged: Result<(), DropReason>, effects: &mut Effects<M>) {
-        let OfferedChange { request, epoch, applied } = self.changes.offered.take().expect("only what was offered is judged");
+        let OfferedChange { request, epoch, applied } = self.changes.offered.take().expect("a membership change was submitted");
         match judged {
             Ok(()) => {
                 let WriteRequest { id, token, deadline, encoded, .. } = request;
@@ -67,10 +67,10 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
                     self.proposed_until = Position::new(next.epoch, next.index + 1);
                 }
             }
-            // It came too late for that leadership.
+            // Leadership changed before the protocol received the change.
             Err(DropReason::NotLeader) => self.unsent.push(request),
-            // A new leader must first apply the entries that it found in its log. But after another change this one may be wrong, so then the client
-            // must check again.
+            // Retry if a new leader is still applying inherited entries. Otherwise a concurrent change may have invalidated the
+            // request, so the client must check again.
             Err(DropReason::Busy) if applied.epoch < epoch => {
                 self.changes.refused_at = Some(applied);
                 self.changes.waiting.push_front(request);
@@ -79,7 +79,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// An entry was applied that may have changed the members.
+    /// Propagates the membership after applying an entry that may have changed it.
     pub(crate) fn note_members(&mut self, effects: &mut Effects<M>) {
         let Some(configuration) = self.machine.configuration() else { return };
         if configuration != self.configuration {

@@ -1,4 +1,4 @@
-//! The encoding of commands. The crate that knows the original system implements it.
+//! Command encoding, implemented separately for etcd and ZooKeeper.
 
 use alloc::string::String;
 use bytes::Bytes;
@@ -14,48 +14,48 @@ pub trait Codec {
     /// The state machine whose commands are encoded.
     type Machine: StateMachine;
 
-    /// The id under which `request` is to go into the log.
+    /// Assigns the id that identifies `request` in the log.
     fn id(&mut self, request: &<Self::Machine as StateMachine>::Request) -> RequestId;
 
-    /// Whether [`Self::id`] gave this id, here or in an earlier life of this member. `None`: ids do not tell. Then nobody gives back what was
-    /// forwarded to him.
+    /// Whether this member issued the id, in this or an earlier process. `None` if ids do not identify their origin; forwarded
+    /// requests are then never returned to their sender.
     fn is_own(&self, _id: RequestId) -> Option<bool> {
         None
     }
 
-    /// Who reads the entry that `request` becomes. A change of the members goes into the log one at a time.
+    /// The entry kind for `request`. Membership changes are proposed one at a time.
     fn kind(&self, _request: &<Self::Machine as StateMachine>::Request) -> EntryKind {
         EntryKind::Command
     }
 
-    /// A request, as it is forwarded to the leader.
+    /// Encodes a request for forwarding to the leader.
     fn encode_request(&self, id: RequestId, request: &<Self::Machine as StateMachine>::Request) -> Bytes;
 
-    /// A request that a follower forwarded, and who reads the entry that it becomes.
+    /// Decodes a forwarded request of the given entry kind.
     fn decode_request(
         &self,
         kind: EntryKind,
         data: &Bytes,
     ) -> Result<(RequestId, <Self::Machine as StateMachine>::Request), Undecodable>;
 
-    /// A command, as the log keeps it. `request` is the request that it was prepared from, as `encode_request` or another member
-    /// encoded it: where the command says the same, these are its bytes.
+    /// Encodes a command for the log. `request` is the original request, encoded by `encode_request` or by a peer. Its bytes are
+    /// reused if the command is identical.
     fn encode(&self, id: RequestId, command: &<Self::Machine as StateMachine>::Command, request: Bytes) -> Bytes;
 
-    /// What a log entry says.
+    /// Decodes a log entry.
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<<Self::Machine as StateMachine>::Command>, Undecodable>;
 }
 
 /// A decoded log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DecodedEntry<C> {
-    /// The request that it came from, if it names one.
+    /// The id of the originating request, if any.
     pub id: Option<RequestId>,
-    /// `None`: nothing for the machine to do.
+    /// `None` for a no-op.
     pub command: Option<C>,
 }
 
-/// The error for bytes that this version cannot decode. In the log that is fatal: skipping an entry would make members differ.
+/// The data cannot be decoded by this version. Fatal for a log entry, because skipping it would make members diverge.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Undecodable(pub String);
 

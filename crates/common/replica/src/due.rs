@@ -1,10 +1,11 @@
-//! Commands from timers, such as expiries. The leader that notices one proposes it in its own term, or it is dropped.
+//! Timer-generated commands, such as expirations. A leader proposes them in its own term or drops them.
 //!
-//! Such a request must not wait for the next leader, and must not be forwarded. The next leader's timers start again, and it may have received a
-//! keep-alive that this member has not seen.
+//! They must not be forwarded or kept for the next leader, which restarts the timers and may have received a keep-alive that this
+//! member has not seen.
 //!
-//! Timers are checked only on `Event::Timeout`, which comes last in a turn. So keep-alives of the same turn count.
-//! Then the protocol is asked to look at its own. Its answer comes after all that it has heard, and only what was due before the question expires.
+//! Timers are checked only on `Event::Timeout`, the last event of a loop iteration, so keep-alives from the same iteration take
+//! effect first. The replica then sends `CheckTimers` to the protocol, whose response is ordered after all messages received so
+//! far. Only timers that were due before that request fire.
 
 use crate::request::WriteRequest;
 use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
@@ -15,14 +16,13 @@ use consensus::{Instant, StateMachine};
 pub(crate) type TimerCommands<R> = VecDeque<WriteRequest<R>>;
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// When the machine's clocks are to be looked at. Not while the log has yet to take what they brought about before: then it is
-    /// the log that is waited for.
+    /// When to check the state machine's timers. Never while earlier timer commands are still waiting to be proposed.
     pub(crate) fn due_deadline(&self) -> Instant {
         let is_ready = self.leading && self.due.is_empty() && self.check_asked_at.is_none() && self.protocol.is_sure;
         if is_ready { self.machine.deadline().max(self.timers_rest_until) } else { Instant::NEVER }
     }
 
-    /// Looks at the clocks. A leader that stood still hears first whether it leads, and what its clients have said meanwhile.
+    /// Starts a timer check if one is due. The round trip lets a paused leader first see a lost leadership or queued keep-alives.
     pub(crate) fn check_timers(&mut self, effects: &mut Effects<M>) {
         if self.due_deadline() <= self.now {
             self.check_asked_at = Some(self.now);
@@ -30,7 +30,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// The protocol has answered.
+    /// Fires the timers that were due when the check started.
     pub(crate) fn on_timers_checked(&mut self) {
         let Some(since) = self.check_asked_at.take().filter(|&since| self.due_deadline() <= since) else { return };
         for request in self.machine.due(since) {

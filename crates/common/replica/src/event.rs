@@ -6,43 +6,43 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, Position, SessionNote, Snapshot};
 
-/// The id that matches a client's pending request or query with its answer. Chosen by the driver, never used twice in a process.
+/// Correlates a request or query with its response. Chosen by the driver and unique within a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RequestToken(pub u64);
 
 /// An input to a replica.
 #[derive(Debug)]
 pub enum Event<Machine, Request, Query> {
-    /// The deadline has passed. A driver says so after all else that it has gathered: what was said in time counts.
+    /// The deadline has passed. The driver delivers this last in a batch, so that messages that arrived in time are handled
+    /// first.
     Timeout,
-    /// A message from the protocol's half.
+    /// A message from the protocol runner.
     Report(ProtocolReport),
-    /// Clients want these written. What arrives together is proposed together.
+    /// Client writes, proposed as a batch.
     Requests(Vec<(RequestToken, Request)>),
-    /// Clients want these answered from the state of at least this moment (linearizable). What arrives together is confirmed
-    /// together.
+    /// Linearizable reads, confirmed as a batch.
     Queries(Vec<(RequestToken, Query)>),
-    /// A client wants this answered from whatever is applied here (serializable).
+    /// A serializable read, served from the locally applied state.
     LocalQuery(RequestToken, Query),
-    /// The driver requests a snapshot of the applied state. Nothing happens while one [is taken](crate::Replica::takes_snapshot) already.
+    /// Requests a snapshot of the applied state. Ignored while one is [in progress](crate::Replica::is_snapshotting).
     TakeSnapshot,
     /// The snapshot that this replica took is durable and can be found after a restart.
     SnapshotSaved(Snapshot),
-    /// The machine keeps its own data on disk, and everything up to here is durable there: as good as a snapshot of it. `snapshot`
-    /// is what [`crate::Replica::standing`] said when that data was handed over.
+    /// A disk-backed state machine is durable up to this position, which is equivalent to a snapshot. Carries the result of
+    /// [`crate::Replica::snapshot_metadata`] from when the data was submitted for writing.
     Durable(Snapshot),
-    /// A snapshot that arrived is in force on the disk, and this is the machine that it holds.
+    /// A received snapshot has been installed on disk.
     Installed {
-        /// What it stands for.
+        /// The snapshot metadata.
         snapshot: Snapshot,
         /// The restored machine.
         machine: Box<Machine>,
     },
-    /// Tell the leader, which may be this member itself, about clients' sessions. Lost if nobody leads.
+    /// Sends a session message to the leader, which may be this member. Dropped if there is no leader.
     TellOfSessions(SessionNote),
-    /// Hand leadership over. Answered when it is known how that ended.
+    /// Transfers leadership. The response is sent when the outcome is known.
     TransferLeadership {
-        /// Who asks.
+        /// Identifies the request.
         token: RequestToken,
         /// The target. `None`: the most up-to-date member.
         to: Option<NodeId>,
@@ -52,60 +52,60 @@ pub enum Event<Machine, Request, Query> {
 /// An action that a replica requests from its driver. The driver may run it at once.
 #[derive(Debug)]
 pub enum Effect<Response, Event> {
-    /// Pass this to the protocol's half.
+    /// A message for the protocol runner.
     Command(ProtocolCommand),
-    /// Answer a client.
+    /// A response for a client.
     Answer {
-        /// Whom.
+        /// Identifies the request.
         token: RequestToken,
-        /// What.
+        /// The request's outcome.
         answer: Answer<Response>,
     },
-    /// A command was applied, and these are its events for watchers. Comes before the answer to the client that sent the command.
+    /// The watch events of an applied command. Emitted before the command's response.
     Happened {
-        /// Where it stands.
+        /// The command's log position.
         position: Position,
-        /// What happened.
+        /// The events.
         events: Vec<Event>,
     },
-    /// The leader has told this about a client's session.
+    /// A session message from the leader.
     HeardOfSession(SessionNote),
-    /// The cluster's members are these from now on.
+    /// The new cluster membership.
     Reconfigured(Configuration),
-    /// Clients may be served from now on, or not any more.
+    /// The member started or stopped serving clients.
     Serving(bool),
-    /// The replica cannot go on (an entry of the log that this version does not understand). Stop the process and say this.
+    /// A fatal error, such as an undecodable log entry. The driver must exit with this message.
     Stop(String),
 }
 
 /// The outcome of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer<R> {
-    /// The machine's answer to a write, and where it was applied.
+    /// A write's log position and response.
     Applied(Position, R),
-    /// The machine's answer to a read, and what was applied then.
+    /// The applied position at the time of a read, and the response.
     Read(Position, R),
-    /// Leadership was handed over.
+    /// Leadership was transferred.
     Transferred,
-    /// It was refused, or nobody knows what became of it.
+    /// The request was rejected, or its outcome is unknown.
     Refused(Refusal),
 }
 
-/// Why a request got no answer from the machine.
+/// Why a request got no response from the state machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// Too much is waiting already; nothing was done.
+    /// Too many requests are pending. The request was not executed.
     TooManyRequests,
-    /// Leadership changed while it was on its way: it may have been done and it may not.
+    /// Leadership changed while the request was in flight. The outcome is unknown.
     LeaderChanged,
-    /// It was forwarded, and the link to the leader was lost. It may have been done and it may not.
+    /// The connection to the leader was lost after forwarding. The outcome is unknown.
     ConnectionLost,
-    /// No answer in time. It may have been done, and may still be.
+    /// The request timed out. It may have been applied, or may be applied later.
     TimedOut,
-    /// It found no leader in time; nothing was done.
+    /// No leader was available before the timeout. The request was not executed.
     NeverSent,
-    /// Leadership can be handed over by the leader only.
+    /// Only the leader can transfer leadership.
     NotLeader,
-    /// Leadership cannot be handed to that member.
+    /// The transfer target is not eligible.
     BadTransferee,
 }

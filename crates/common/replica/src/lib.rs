@@ -1,19 +1,23 @@
-//! One member of a cluster, in two halves: a [`ProtocolRunner`] with a consensus protocol, and a [`Replica`] with a [`StateMachine`].
+//! A cluster member, split into a [`ProtocolRunner`], which runs a consensus protocol, and a [`Replica`], which runs a
+//! [`StateMachine`].
 //!
-//! The halves share nothing but two queues of messages, so each can have a thread: a command that takes seconds to apply delays no
-//! heartbeat and no vote. They have no clock, no socket, no file and no thread themselves. A driver (the server, the simulator) feeds
-//! them events and carries out their effects, in order, each as soon as it likes.
+//! The two communicate only through a pair of message queues, so they can run on separate threads and a slow command cannot delay
+//! heartbeats or votes. Neither performs I/O, reads a clock or spawns threads. A driver (the server or the simulator) feeds them
+//! events and executes their effects in order, with any delay.
 //!
 //! ```text
-//!               Replica                                   ProtocolRunner
-//!   request ──▶ request.rs ──── ProtocolCommand::Propose ──▶ protocol.rs ──▶ Persist, Send
-//!   answer  ◀── respond.rs ◀── apply.rs ◀── ProtocolReport::Apply ──┘
+//!                Replica                                   ProtocolRunner
+//!   request  ──▶ request.rs ──── ProtocolCommand::Propose ──▶ protocol.rs ──▶ Persist, Send
+//!   response ◀── respond.rs ◀── apply.rs ◀── ProtocolReport::Apply ──┘
 //! ```
 //!
-//! `messages` has what the halves say to each other, and `protocol` runs the protocol. For a write, `request` asks it to propose or forward,
-//! `apply` turns the committed entry into a response, and `respond` knows whose it is. `read` does the same for reads. `due` holds commands
-//! from timers, such as expiries. `snapshot` begins snapshots. `stall` notices a replica that stands still.
-//! `batching` lets proposals share a round of replication. `overload` decides which requests are admitted.
+//! - `messages` defines the queue messages, and `protocol` runs the protocol.
+//! - `request` proposes or forwards a write, `apply` applies the committed entry, and `respond` routes the response to its
+//!   client.
+//! - `read` serves reads.
+//! - `timers` handles timer-generated commands, such as expirations.
+//! - `snapshot` triggers snapshots, and `stall` detects a stalled replica.
+//! - `batching` groups proposals into replication rounds, and `overload` implements admission control.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -56,38 +60,39 @@ use request::UnsentRequests;
 use respond::PendingWrites;
 use transfer::LeaderTransfer;
 
-/// The replica tells the protocol what it has taken of the backlog in so many steps, not after each report.
+/// Number of acknowledgements per `backlog_bytes_max` of consumed reports. Avoids one message per report.
 const TAKEN_NOTES_PER_BACKLOG: usize = 256;
 
-/// Settings of both halves.
+/// Settings for the replica and the protocol runner.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// A request or query without an answer for this long is refused. etcd: 5 s plus two election timeouts.
+    /// Timeout for a request or query. etcd: 5 s plus two election timeouts.
     pub request_timeout: Duration,
-    /// What was forwarded over a link that was lost is refused after this long. An election timeout.
+    /// Timeout for forwarded requests after the connection to the leader is lost. One election timeout.
     pub lost_link_timeout: Duration,
     /// The behavior under overload.
     pub overload: OverloadPolicy,
-    /// Bytes of requests that may wait for an answer under [`OverloadPolicy::Shed`].
+    /// Maximum size of pending requests under [`OverloadPolicy::Shed`].
     pub waiting_bytes_max: usize,
-    /// Bytes of entries and peers' messages that may wait for the replica; above, peers' messages are not read.
+    /// Maximum size of the entries and peer messages queued for the replica. Above it, reading from peers pauses.
     pub backlog_bytes_max: usize,
-    /// A leader probes its replica twice in this time. After a probe that is half this late, nothing expires for this long. After 20 times
-    /// this without an answer, and at least 20 s, the leader hands over. A member that does not lead warns if its replica applies nothing for as long.
+    /// Base interval for stall detection. A leader probes its replica twice per interval, and suspends expirations for one
+    /// interval if a probe is half an interval late. After 20 intervals (at least 20 s) without a response, it transfers
+    /// leadership. A non-leader logs a warning if its replica applies nothing for that long.
     pub stall_timeout: Duration,
-    /// Bytes of commands that go into one proposal or one forwarded message.
+    /// Maximum size of the commands in one proposal or forwarded message.
     pub batch_bytes_max: usize,
-    /// The longest that a leader's proposals wait for the commit of those before them, to go together. Zero: they never wait.
+    /// Maximum time that a leader batches proposals while earlier ones are uncommitted. Zero disables the delay.
     pub batch_delay_max: Duration,
-    /// A snapshot is taken after this many entries …
+    /// Number of applied entries that triggers a snapshot.
     pub snapshot_entries: u64,
-    /// … or after this many bytes of entries, whichever comes first.
+    /// Size of applied entries that triggers a snapshot, if reached before `snapshot_entries`.
     pub snapshot_bytes: u64,
-    /// About how many bytes of a snapshot are made at a time.
+    /// Approximate size of a snapshot chunk.
     pub snapshot_chunk_bytes: usize,
-    /// Entries before a snapshot that stay in the log for followers that lag.
+    /// Number of entries before a snapshot to retain for slow followers.
     pub entries_kept: u64,
-    /// Whether to put a known bug back.
+    /// The bug to inject, for mutation testing.
     #[cfg(feature = "mutants")]
     pub mutant: Option<Mutant>,
 }
@@ -117,35 +122,35 @@ impl Default for Options {
 #[cfg(feature = "mutants")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mutant {
-    /// What was forwarded to a leader that died is forwarded to the next one as well.
+    /// Requests forwarded to a failed leader are forwarded again to its successor.
     ForwardTwice,
     /// Commands from timers wait for the next leader, like client requests.
     ForwardDue,
-    /// What the replica meant for an earlier leadership is proposed or sent.
+    /// Commands prepared under an earlier leadership are still proposed or sent.
     IgnoresLeadership,
 }
 
 /// The status of a replica, for status pages and metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Status {
-    /// The epoch that it takes part in.
+    /// The current epoch.
     pub epoch: u64,
-    /// Its role.
+    /// The current role.
     pub role: Role,
-    /// Who leads, as far as it knows.
+    /// The leader, if known.
     pub leader: Option<NodeId>,
     /// The last position known to be committed.
     pub committed: Position,
     /// The last position applied.
     pub applied: Position,
-    /// Requests that wait for an answer.
+    /// The number of pending requests.
     pub pending: usize,
 }
 
 /// The effects of a replica over machine `M`.
 pub type Effects<M> = Vec<Effect<<M as StateMachine>::Response, <M as StateMachine>::Event>>;
 
-/// The state machine's half of a member: the machine, and the clients' requests that wait for it.
+/// Owns a member's state machine and its pending client requests.
 pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     me: NodeId,
     options: Options,
@@ -158,31 +163,31 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     role: Role,
     /// See [`ProtocolReport::Role`].
     leadership: u64,
-    /// As it was reported last.
+    /// The last reported protocol state.
     protocol: ProtocolState,
     /// The position after the last proposal of this leadership.
     proposed_until: Position,
-    /// Whether the machine was told that this member leads.
+    /// Whether the state machine has been notified that this member is the leader.
     leading: bool,
-    /// Members to whom a link stands that carries requests.
+    /// Peers with an open connection for forwarding requests.
     linked: SmallSet<NodeId>,
     /// Peers whose forwarded writes are dropped until they reconnect.
     closing_links: SmallSet<NodeId>,
     configuration: Configuration,
 
     unsent: UnsentRequests<M::Request>,
-    /// The epoch whose leader gave back what was forwarded to it: it leads no more.
+    /// The epoch whose leader returned forwarded requests, and so has stepped down.
     given_back_in: Option<u64>,
-    /// What this member gave back in this epoch. Go's members send it again as long as they take this one for the leader.
+    /// Requests that this member returned in the current epoch. Go members resend them while they still consider it the leader.
     given_back: BTreeSet<RequestId>,
-    /// Bytes of backlog that were taken, and that the protocol's half has not been told of.
+    /// Backlog bytes consumed but not yet acknowledged to the protocol runner.
     taken_bytes: usize,
     due: TimerCommands<M::Request>,
-    /// When the machine's timers ran out, while the protocol checks its own.
+    /// When the pending `CheckTimers` command was sent.
     check_asked_at: Option<Instant>,
-    /// After a stall the machine's timers do not run out before this time.
+    /// After a stall, state machine timers are suspended until this time.
     timers_rest_until: Instant,
-    /// When a probe last came late.
+    /// Arrival time of the last late probe.
     late_probe_at: Option<Instant>,
     changes: PendingMemberChanges<M::Request>,
     waiting: PendingWrites,
@@ -190,20 +195,20 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     transfer: Option<LeaderTransfer>,
     /// The snapshot that the driver is saving.
     taking: Option<Snapshot>,
-    /// What was applied since the last snapshot.
+    /// Entries and bytes applied since the last snapshot.
     since_snapshot: snapshot::SinceSnapshot,
 
     applying: ApplyQueue<M::Event>,
     /// Applied, but reported only with the next event, so that other work runs while the machine catches up.
     unreported_applied: Option<Position>,
-    /// Bytes that were applied since a report was last put off.
+    /// Bytes applied since the last deferred report.
     applied_bytes: usize,
     stopped: bool,
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// A member that starts with what it found on its disk: `machine` holds the newest snapshot (or nothing). `protocol` is the state of
-    /// a new [`ProtocolRunner`]. `configuration` is the one in force at `machine.applied()`.
+    /// Creates a replica from recovered state. `machine` is restored from the newest snapshot, if any. `protocol` is the state of
+    /// a new [`ProtocolRunner`], and `configuration` is the membership at `machine.applied()`.
     pub fn new(
         me: NodeId,
         protocol: ProtocolState,
@@ -249,12 +254,12 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// Takes one event and appends what follows from it to `effects`.
+    /// Handles one event and appends its effects to `effects`.
     pub fn handle(&mut self, now: Instant, wall: WallTime, event: Event<M, M::Request, M::Query>, effects: &mut Effects<M>) {
         if self.stopped {
             return;
         }
-        // What a driver has gathered happens at one instant and is one turn, however many events it is.
+        // All events in a driver's batch share a timestamp and count as one loop iteration.
         if now > self.now || matches!(event, Event::Timeout) {
             self.reads.begin_turn();
             self.applying.begin_turn();
@@ -309,13 +314,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.due_deadline().min(clients)
     }
 
-    /// Whether queries that take turns ([`StateMachine::takes_turns`]) are to be refused for now, when it is theirs: the driver holds
-    /// as much of answers as it can, and nobody takes them.
+    /// Sets whether queued queries ([`StateMachine::takes_turns`]) are rejected when they reach the front of the queue. The
+    /// driver enables this while its buffers are full of responses that clients have not read.
     pub fn shed_queries(&mut self, shedding: bool) {
         self.reads.shed(shedding);
     }
 
-    /// What this member knows about itself.
+    /// Returns the member's current status.
     pub fn status(&self) -> Status {
         Status {
             epoch: self.epoch,
@@ -333,23 +338,23 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.protocol.serving
     }
 
-    /// The cluster's members, as far as they are applied.
+    /// The applied cluster membership.
     pub fn configuration(&self) -> &Configuration {
         &self.configuration
     }
 
-    /// The state machine, to look at.
+    /// Returns the state machine.
     pub fn machine(&self) -> &M {
         &self.machine
     }
 
-    /// The state machine, for housekeeping that no command and no client could tell: what is replicated is changed by
-    /// [`StateMachine::apply`] alone.
+    /// Returns the state machine for maintenance that commands and clients cannot observe. Only [`StateMachine::apply`] may
+    /// change replicated state.
     pub fn machine_mut(&mut self) -> &mut M {
         &mut self.machine
     }
 
-    /// Stops this member, so that another replica can replace it. All waiting requests are refused, and later events are ignored.
+    /// Stops this replica so that another can replace it. Rejects all pending requests and ignores later events.
     pub fn end(&mut self, effects: &mut Effects<M>) {
         self.refuse_all(effects);
         self.end_transfer(Answer::Refused(Refusal::LeaderChanged), effects);
@@ -362,7 +367,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.taking.is_some()
     }
 
-    /// What a snapshot of this moment would stand for.
+    /// The metadata for a snapshot of the current state.
     pub fn standing(&self) -> Snapshot {
         Snapshot { position: self.machine.applied(), configuration: self.configuration.clone() }
     }

@@ -1,9 +1,8 @@
-//! The messages between a member's two halves: the [`Replica`](crate::Replica) and the [`ProtocolRunner`](crate::ProtocolRunner).
+//! The messages between the [`Replica`](crate::Replica) and the [`ProtocolRunner`](crate::ProtocolRunner).
 //!
-//! The driver keeps their order in each direction and loses none. It may delay them for any time. So the replica always acts on old news,
-//! and says with `leadership` how old: the protocol counts the changes of epoch or leader, and the replica repeats the last
-//! number that it has heard. What was meant for an earlier leadership is
-//! never proposed or sent.
+//! The driver delivers them reliably and in order, but with arbitrary delay, so the replica's view may be stale. `leadership`
+//! acts as a fencing token: the protocol increments it on each change of epoch or leader, and the replica echoes the last value
+//! that it received. Commands with a stale value are never proposed or sent.
 
 use crate::RequestId;
 use crate::request::{BOOKKEEPING_BYTES, weight};
@@ -17,43 +16,43 @@ use consensus::{
 /// A message from the replica to the protocol.
 #[derive(Debug)]
 pub enum ProtocolCommand {
-    /// Put these commands into the log, after those of earlier messages. They wait while the log is full.
+    /// Appends commands to the log, in order. They are queued while the log is full.
     Propose {
-        /// The leadership that they were prepared in.
+        /// The leadership under which the commands were prepared.
         leadership: u64,
         /// The commands, encoded.
         commands: Vec<Bytes>,
-        /// The request behind each command.
+        /// The originating request of each command.
         requests: Vec<EncodedRequest>,
     },
     /// Send these requests to the leader.
     Forward {
-        /// The leadership that they are meant for.
+        /// The expected leadership.
         leadership: u64,
         /// The requests.
         requests: Vec<EncodedRequest>,
     },
     /// Send these requests back to the member that forwarded them.
     ReturnToForwarder {
-        /// That member.
+        /// The forwarding member.
         to: NodeId,
         /// The requests, encoded.
         requests: Vec<(EntryKind, Bytes)>,
     },
-    /// Put a change of the members into the log. Answered by [`ProtocolReport::ChangeJudged`].
+    /// Proposes a membership change. The response is [`ProtocolReport::ReconfigureResult`].
     Reconfigure {
-        /// The leadership that it is meant for.
+        /// The expected leadership.
         leadership: u64,
         /// The change, encoded.
         change: Bytes,
     },
-    /// Send a note about sessions.
+    /// Sends a session message.
     TellOfSessions {
-        /// The leadership that it is meant for.
+        /// The expected leadership.
         leadership: u64,
         /// The receiver.
         to: NodeId,
-        /// The note.
+        /// The message.
         note: SessionNote,
     },
     /// Close the quorum link to a peer, because a write that it forwarded was dropped.
@@ -71,21 +70,21 @@ pub enum ProtocolCommand {
     TransferLeadership(Option<NodeId>),
     /// See [`consensus::Input::Applied`].
     Applied(Position),
-    /// An applied entry has changed the members.
+    /// An applied entry changed the membership.
     MembersChanged(Configuration),
     /// See [`ProtocolEffect::SaveSnapshot`](crate::ProtocolEffect::SaveSnapshot).
     SaveSnapshot(Snapshot, DetachedSnapshot),
     /// The machine is durable up to this snapshot.
     Durable(Snapshot),
-    /// The machine is that of a peer's snapshot now.
+    /// The state machine was replaced with a peer's snapshot.
     Installed(Snapshot),
     /// Before anything expires, the protocol checks its own timers. A lost leadership is reported before [`ProtocolReport::TimersChecked`].
     CheckTimers,
-    /// The answer to [`ProtocolReport::Probe`].
+    /// The response to [`ProtocolReport::Probe`].
     ProbeAnswer,
-    /// The answer to [`ProtocolReport::Barrier`].
+    /// The response to [`ProtocolReport::Barrier`].
     BarrierPassed,
-    /// The replica has taken reports out of its queue that counted as so many bytes of backlog.
+    /// The replica has consumed this number of backlog bytes.
     TookReports(usize),
 }
 
@@ -103,11 +102,11 @@ pub enum ProtocolReport {
         /// The role.
         role: Role,
     },
-    /// The link that carries requests to a peer is up, or down.
+    /// The connection for forwarding requests to a peer opened or closed.
     Link {
         /// The peer.
         peer: NodeId,
-        /// Whether it is up.
+        /// Whether the connection is open.
         is_up: bool,
     },
     /// These entries are committed: apply them.
@@ -116,30 +115,31 @@ pub enum ProtocolReport {
     ReadReady(ReadId),
     /// A read will not be confirmed.
     ReadDropped(ReadId, DropReason),
-    /// Leadership will not be handed over.
+    /// The leadership transfer was rejected.
     TransferDropped(DropReason),
-    /// These requests were not proposed or sent, because the leadership or its link has ended. They may go to the next leader.
+    /// These requests were not proposed or sent, because of a leader change or disconnect. They can be retried with the next
+    /// leader.
     NotSent(Vec<EncodedRequest>),
-    /// The protocol has refused to forward these requests.
+    /// The protocol rejected these requests instead of forwarding them.
     ForwardRefused(Vec<RequestId>, DropReason),
-    /// A change of the members is in the log, or was refused.
+    /// A membership change was appended or rejected.
     ChangeJudged(Result<(), DropReason>),
-    /// A peer has sent something beside the log.
+    /// A peer message outside the log.
     Told(NodeId, SideMessage),
     /// A peer's snapshot is about to replace the machine.
     Installing,
-    /// The protocol has looked at its own timers. All that it had heard by then is reported.
+    /// The protocol has checked its timers and reported all messages received until then.
     TimersChecked,
-    /// Does the replica still take its messages? This one was sent at that time.
+    /// A liveness probe for the replica, with its send time.
     Probe(Instant),
     /// A peer's message waits until the requests that were reported before it are proposed.
     Barrier,
-    /// The leader has asked which sessions were heard from. ZooKeeper only: see `zookeeper_member::turn`.
+    /// The leader has requested the touched sessions. ZooKeeper only; handled in `zookeeper_member`.
     Pinged,
 }
 
 impl ProtocolReport {
-    /// The memory that it takes while it waits, if peers can cause any number of its kind. Otherwise 0.
+    /// The memory that this report uses while queued, or 0 if peers cannot generate an unbounded number of its kind.
     pub(crate) fn backlog_bytes(&self) -> usize {
         match self {
             ProtocolReport::Told(_, SideMessage::Request(requests)) => requests.iter().map(|(_, encoded)| weight(encoded)).sum(),
@@ -152,10 +152,10 @@ impl ProtocolReport {
     }
 }
 
-/// What the replica knows of the protocol.
+/// The replica's view of the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProtocolState {
-    /// While proposals are accepted: the position of the first one. The replica counts on from there.
+    /// The position of the first proposal, while proposals are accepted. The replica derives later positions from it.
     pub accepts_from: Option<Position>,
     /// See [`consensus::Consensus::epoch`].
     pub epoch: u64,
@@ -163,15 +163,15 @@ pub struct ProtocolState {
     pub committed: Position,
     /// See [`consensus::Consensus::serving`].
     pub serving: bool,
-    /// Whether the machine's timers may run out. See [`consensus::Consensus::is_sure`].
+    /// Whether the state machine's timers may fire. See [`consensus::Consensus::is_sure`].
     pub is_sure: bool,
 }
 
-/// A write request in the form in which it is forwarded.
+/// A write request, encoded for forwarding.
 #[derive(Debug)]
 pub struct EncodedRequest {
     pub(crate) id: RequestId,
-    /// The member whose client asks.
+    /// The member that received the request from the client.
     pub(crate) from: NodeId,
     pub(crate) kind: EntryKind,
     pub(crate) encoded: Bytes,

@@ -18,13 +18,13 @@ pub enum OverloadPolicy {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// The reason to reject a write from this member's own client, if there is one.
+    /// The reason, if any, to reject a write from a local client.
     pub(crate) fn write_refusal(&self) -> Option<Refusal> {
         match self.options.overload {
             OverloadPolicy::Shed => {
                 (self.waiting.bytes() + self.unsent.bytes() > self.options.waiting_bytes_max).then_some(Refusal::TooManyRequests)
             }
-            // Its predecessors were dropped when the member stopped serving.
+            // Earlier writes were dropped when the member stopped serving.
             OverloadPolicy::Backpressure { .. } => (!self.serving()).then_some(Refusal::LeaderChanged),
         }
     }
@@ -42,14 +42,15 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         !self.closing_links.contains(&peer)
     }
 
-    /// A write from `peer` was dropped. If order matters, so are all later ones on that link. Otherwise the peer's timeout answers the client.
+    /// Handles a dropped write from `peer`. If order matters, closes the link and drops its later writes. Otherwise the request
+    /// times out on the peer.
     pub(crate) fn on_forwarded_dropped(&mut self, peer: NodeId, reason: &'static str, effects: &mut Effects<M>) {
         if self.options.overload != OverloadPolicy::Shed && self.closing_links.insert(peer) {
             effects.push(Effect::Command(ProtocolCommand::CloseLink { leadership: self.leadership, peer, reason }));
         }
     }
 
-    /// When a write that is queued now expires if it is still unsent.
+    /// The deadline for sending a write that is queued now.
     pub(crate) fn queue_deadline(&self) -> Instant {
         match self.options.overload {
             OverloadPolicy::Shed => self.now + self.options.request_timeout,

@@ -1,4 +1,4 @@
-//! The protocol's half of a member: log, links, heartbeats and votes. It never waits for the state machine.
+//! The protocol half of a member: log, links, heartbeats and votes. Never blocks on the state machine.
 
 use crate::batching::ReplicationRound;
 use crate::request::{BOOKKEEPING_BYTES, weight};
@@ -15,7 +15,8 @@ use consensus::{
     SideMessage, SmallSet,
 };
 
-/// A command of the replica that waits for room in the log, for the [round](crate::batching) before it, or behind one that does.
+/// A replica command that is waiting for log capacity, for the previous [round](crate::batching), or behind another queued
+/// command.
 enum HeldCommand {
     Propose(Vec<Bytes>, Vec<EncodedRequest>),
     Barrier,
@@ -32,31 +33,32 @@ pub struct ProtocolRunner<C: Consensus> {
     role: Role,
     /// The number of changes of epoch or leader so far.
     leadership: u64,
-    /// Members to whom a link stands that carries requests.
+    /// Peers with an established link that can carry requests.
     linked: SmallSet<NodeId>,
-    /// What the replica was told last.
+    /// The state last reported to the replica.
     reported: ProtocolState,
     held: VecDeque<HeldCommand>,
     round: ReplicationRound,
-    /// Messages that wait for a [`ProtocolCommand::BarrierPassed`] each. `None`: its link or its leadership has ended.
+    /// Messages that each wait for a [`ProtocolCommand::BarrierPassed`]. Set to `None` when the link closes or leadership
+    /// changes.
     deferred: VecDeque<Option<(NodeId, C::Message)>>,
     probes: ReplicaProbes,
     apply_wait: ApplyWait,
-    /// Why the protocol has refused the note or the change that it was just given.
+    /// Why the protocol rejected the side message or membership change in the last step.
     refusal: Option<DropReason>,
-    /// A peer's snapshot is on its way into force. What the replica says of its own snapshots is out of date.
+    /// A peer's snapshot is being installed, so the replica's commands about local snapshots are stale.
     installing: bool,
 
-    /// While the replica has entries that it has not applied yet: the last of them.
+    /// The last entry delivered to the replica, until it has been applied.
     applying: Option<Position>,
     /// Bytes that were logged while the replica was busy, and not yet sent to it.
     undelivered_bytes: usize,
-    /// The [`ProtocolReport::backlog_bytes`] of the reports that the replica has not taken yet.
+    /// Total [`ProtocolReport::backlog_bytes`] of the reports that the replica has not consumed yet.
     untaken_bytes: usize,
 }
 
 impl<C: Consensus> ProtocolRunner<C> {
-    /// For a member that starts.
+    /// Creates the runner at member startup.
     pub fn new(me: NodeId, consensus: C, options: Options) -> Self {
         let (epoch, committed) = (consensus.epoch(), consensus.committed());
         ProtocolRunner {
@@ -82,7 +84,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
     }
 
-    /// Takes an input from the network, the disk or the clock.
+    /// Handles a network, disk or timer input.
     pub fn handle(&mut self, now: Instant, input: Input<C::Message>, effects: &mut ProtocolEffects<C>) {
         match input {
             Input::Connected { peer, link, .. } => self.on_link(peer, link, true, effects),
@@ -93,19 +95,19 @@ impl<C: Consensus> ProtocolRunner<C> {
         self.settle(now, effects);
     }
 
-    /// Takes a peer's message that must keep its place among the requests that the peer forwards. Those go through the replica before they
-    /// are proposed, so the message waits for them.
+    /// Handles a message that must stay ordered with the peer's forwarded requests. Those pass through the replica before they
+    /// are proposed, so the message is deferred behind a barrier.
     pub fn receive_in_order(&mut self, from: NodeId, message: C::Message, effects: &mut ProtocolEffects<C>) {
         self.deferred.push_back(Some((from, message)));
         effects.push(ProtocolEffect::Report(ProtocolReport::Barrier));
     }
 
-    /// Tells the replica that the leader has asked for its sessions. ZooKeeper only.
+    /// Notifies the replica that the leader requested its active sessions. ZooKeeper only.
     pub fn report_ping(&mut self, effects: &mut ProtocolEffects<C>) {
         effects.push(self.counted(ProtocolReport::Pinged));
     }
 
-    /// Takes a message from the replica.
+    /// Handles a command from the replica.
     pub fn on_command(&mut self, now: Instant, command: ProtocolCommand, effects: &mut ProtocolEffects<C>) {
         match command {
             ProtocolCommand::Propose { leadership, commands, requests } if self.is_current(leadership) => {
@@ -122,7 +124,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             }
             ProtocolCommand::CloseLink { leadership, peer, .. } if self.is_current(leadership) => {
                 effects.push(ProtocolEffect::Disconnect { peer, link: LinkKind::Quorum });
-                // At once: a later SYNC on this link would suggest that the write was done.
+                // Disconnect immediately: a later SYNC on this link would imply that the write succeeded.
                 self.handle(now, Input::Disconnected { peer, link: LinkKind::Quorum, how: LinkLoss::Lost }, effects);
             }
             ProtocolCommand::TellOfSessions { .. } | ProtocolCommand::CloseLink { .. } => {}
@@ -143,7 +145,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             ProtocolCommand::SaveSnapshot(..) | ProtocolCommand::Durable(_) if self.installing => {}
             ProtocolCommand::SaveSnapshot(snapshot, chunks) => effects.push(ProtocolEffect::SaveSnapshot { snapshot, chunks }),
             ProtocolCommand::Durable(snapshot) => {
-                // What the protocol holds back goes with a later cut.
+                // Entries that the protocol still needs are left for a later compaction.
                 let cut = snapshot.position.index.saturating_sub(self.options.entries_kept).min(self.consensus.log_held_after());
                 effects.push(ProtocolEffect::CutLog { upto: cut });
                 self.step(now, Input::SnapshotTaken { snapshot, cut }, effects);
@@ -163,15 +165,15 @@ impl<C: Consensus> ProtocolRunner<C> {
         self.settle(now, effects);
     }
 
-    /// When to handle [`Input::Timeout`].
+    /// The time at which the next [`Input::Timeout`] is due.
     pub fn deadline(&self) -> Instant {
-        // A member that reads no peers steps so rarely that `ApplyWait` would take each gap for a pause.
+        // Under backpressure, steps are so rare that `ApplyWait` would mistake each gap for a process pause.
         let look_at = if self.is_full() { self.apply_wait.deadline(self.options.stall_timeout) } else { Instant::NEVER };
         let waits_for_round = !self.held.is_empty() && self.consensus.next().is_some();
         self.consensus.deadline().min(look_at).min(if waits_for_round { self.round.deadline } else { Instant::NEVER })
     }
 
-    /// Whether so much waits for the replica that peers' messages are not to be read: what they send would end up in memory.
+    /// Whether the replica's backlog exceeds its limit. If so, the driver must stop reading from peers to bound memory use.
     pub fn is_full(&self) -> bool {
         let unapplied = if self.applying.is_some() { self.undelivered_bytes } else { 0 };
         let deferred = self.deferred.len() * BOOKKEEPING_BYTES;
@@ -183,22 +185,22 @@ impl<C: Consensus> ProtocolRunner<C> {
         self.role
     }
 
-    /// The state that was reported last. A new replica starts with it.
+    /// The last reported state, used to initialize a new replica.
     pub fn state(&self) -> ProtocolState {
         self.reported
     }
 
-    /// The protocol, to look at.
+    /// The underlying consensus protocol.
     pub fn consensus(&self) -> &C {
         &self.consensus
     }
 
-    /// The protocol, for what it is to know and what changes nothing by itself.
+    /// Mutable access to the protocol, only for updates that produce no outputs.
     pub fn consensus_mut(&mut self) -> &mut C {
         &mut self.consensus
     }
 
-    /// A report that a peer has caused counts as backlog until the replica has taken it.
+    /// Counts a peer-triggered report toward the backlog until the replica consumes it.
     fn counted(&mut self, report: ProtocolReport) -> ProtocolEffect<C::Message, C::Decision> {
         self.untaken_bytes += report.backlog_bytes();
         ProtocolEffect::Report(report)
@@ -228,7 +230,7 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     fn forward(&mut self, now: Instant, leadership: u64, requests: Vec<EncodedRequest>, effects: &mut ProtocolEffects<C>) {
         self.look_at_timers(now, effects);
-        // Only over a link that stands: what was not sent can still be sent to the next leader.
+        // Forward only over an established link: unsent requests can still go to the next leader.
         let leader = self.role.leader(self.me).filter(|leader| self.is_current(leadership) && self.linked.contains(leader));
         let Some(to) = leader else { return effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))) };
         let (ids, proposals): (Vec<RequestId>, _) = requests.into_iter().map(|it| (it.id, (it.kind, it.encoded))).unzip();
@@ -238,7 +240,7 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     fn reconfigure(&mut self, now: Instant, leadership: u64, change: Bytes, effects: &mut ProtocolEffects<C>) {
-        // The replica has counted the positions of its earlier proposals: the change must not overtake them.
+        // The replica has already assigned positions to its earlier proposals, so the change must not overtake them.
         self.propose_without_delay(now, effects);
         let judged = if self.is_current(leadership) && self.reported.accepts_from.is_some() {
             self.offer(now, Input::Reconfigure { change }, effects)
@@ -248,14 +250,14 @@ impl<C: Consensus> ProtocolRunner<C> {
         effects.push(ProtocolEffect::Report(ProtocolReport::ChangeJudged(judged)));
     }
 
-    /// Steps with an input that the protocol may refuse at once.
+    /// Steps with an input that the protocol may reject immediately.
     fn offer(&mut self, now: Instant, input: Input<C::Message>, effects: &mut ProtocolEffects<C>) -> Result<(), DropReason> {
         self.refusal = None;
         self.step(now, input, effects);
         self.refusal.take().map_or(Ok(()), Err)
     }
 
-    /// A member that was paused may have to give up its role first. With its timers looked at, `next()` tells the truth.
+    /// A paused member may have to step down. `next()` is accurate only after expired timers have fired.
     fn look_at_timers(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if self.consensus.deadline() <= now {
             self.step(now, Input::Timeout, effects);
@@ -263,7 +265,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
     }
 
-    /// Proposes what need not wait any longer, and tells the replica what has changed.
+    /// Proposes the queued commands that are ready, and reports state changes to the replica.
     fn settle(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if !self.held.is_empty() {
             self.propose_held(now, effects);
@@ -297,7 +299,7 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     fn propose_held(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         self.look_at_timers(now, effects);
-        // Barriers wait, too.
+        // This also delays barriers.
         if self.round.delays_next(now, self.consensus.committed()) {
             return;
         }
@@ -318,7 +320,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
     }
 
-    /// Adds the proposals that wait right behind `commands`, as far as one proposal has room.
+    /// Merges consecutive queued proposals into `commands`, up to the batch size limit.
     fn join_held(&mut self, commands: &mut Vec<Bytes>) {
         let size = |commands: &[Bytes]| commands.iter().map(Bytes::len).sum::<usize>();
         let mut bytes = size(commands);
@@ -335,7 +337,7 @@ impl<C: Consensus> ProtocolRunner<C> {
     fn report_state(&mut self, effects: &mut ProtocolEffects<C>) {
         let next = self.consensus.next();
         let state = ProtocolState {
-            // The replica counts the positions itself, so a proposal needs no report.
+            // The replica tracks positions itself, so a proposal needs no report.
             accepts_from: next.map(|next| self.reported.accepts_from.filter(|open| open.epoch == next.epoch).unwrap_or(next)),
             epoch: self.consensus.epoch(),
             committed: self.consensus.committed(),
@@ -375,7 +377,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                     Dropped::Read(id) => report(ProtocolReport::ReadDropped(id, reason)),
                     Dropped::Transfer => report(ProtocolReport::TransferDropped(reason)),
                     Dropped::Snapshot => ProtocolEffect::DiscardSnapshot,
-                    // `settle` proposes only where `next()` is `Some`, which promises acceptance.
+                    // `flush` proposes only if `next()` is `Some`, which guarantees acceptance.
                     Dropped::Proposal => unreachable!("a proposal was dropped although next() was Some: {reason:?}"),
                     Dropped::Note | Dropped::Reconfiguration => {
                         self.refusal = Some(reason);
@@ -418,7 +420,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         self.leadership += u64::from(is_new);
         effects.push(ProtocolEffect::Report(ProtocolReport::Role { leadership: self.leadership, epoch, role }));
         if is_new {
-            // The replica forgets it, too.
+            // The replica resets its copy too.
             self.reported.accepts_from = None;
             self.round = ReplicationRound::NONE;
             self.deferred.iter_mut().for_each(|message| *message = None);

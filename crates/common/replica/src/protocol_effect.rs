@@ -1,69 +1,68 @@
-//! The effects that the protocol's half of a member requests.
+//! Effects requested by the protocol half of a member.
 
 use crate::ProtocolReport;
 use alloc::vec::Vec;
 use consensus::{Consensus, DetachedSnapshot, Entry, Fetch, LinkKind, NodeId, Persist, Role, Snapshot};
 use core::time::Duration;
 
-/// An action that the protocol's half requests from its driver. The driver may run it at once. See [`consensus::Output`] for those of the same name.
+/// An action for the driver, which may execute it immediately. See [`consensus::Output`] for the variants of the same name.
 #[derive(Debug)]
 pub enum ProtocolEffect<M, D> {
-    /// Pass this to the replica.
+    /// Deliver a report to the replica.
     Report(ProtocolReport),
-    /// Write and sync, then say `Persisted`.
+    /// Write and sync, then report `Persisted`.
     Persist(Persist),
     /// Send to a peer.
     Send {
-        /// To whom.
+        /// The recipient.
         to: NodeId,
-        /// What.
+        /// The message to send.
         message: M,
     },
-    /// Read from the log, then say `Fetched`.
+    /// Read from the log, then report `Fetched`.
     Fetch(Fetch),
     /// Open a link.
     Connect {
-        /// To whom.
+        /// The remote member.
         peer: NodeId,
-        /// Which.
+        /// The kind of link.
         link: LinkKind,
     },
     /// Close a link.
     Disconnect {
-        /// To whom.
+        /// The remote member.
         peer: NodeId,
-        /// Which.
+        /// The kind of link.
         link: LinkKind,
     },
-    /// Write, sync and publish a new snapshot, then tell the replica `SnapshotSaved`. `InstallSnapshot` cancels this.
+    /// Write, sync and publish a new snapshot, then send `SnapshotSaved` to the replica. Canceled by `InstallSnapshot`.
     SaveSnapshot {
-        /// What it stands for.
+        /// Snapshot metadata.
         snapshot: Snapshot,
-        /// Its pieces. The thread that takes them does the work of encoding.
+        /// Snapshot data, encoded lazily on the consuming thread.
         chunks: DetachedSnapshot,
     },
-    /// The log up to and including this index is covered by a durable snapshot and not needed for followers: cut it when
-    /// convenient.
+    /// Compact the log when convenient. A durable snapshot covers these entries, and followers no longer need them.
     CutLog {
-        /// The last index that may go.
+        /// The last index that may be discarded.
         upto: u64,
     },
-    /// Send the newest durable snapshot, then say `SnapshotSent`.
+    /// Send the newest durable snapshot, then report `SnapshotSent`.
     SendSnapshot {
-        /// To whom.
+        /// The recipient.
         to: NodeId,
-        /// With which message.
+        /// The message that accompanies the snapshot.
         message: M,
     },
-    /// Put the snapshot that arrived into force, durably, with these entries after it, as one. Then tell the replica `Installed`, after all
-    /// reports so far.
+    /// Install the received snapshot and the following entries, atomically and durably. Then send `Installed` to the replica,
+    /// after all earlier reports.
     InstallSnapshot {
-        /// What it stands for.
+        /// Snapshot metadata.
         snapshot: Snapshot,
-        /// What follows it.
+        /// The entries that follow the snapshot.
         entries: Vec<Entry>,
     },
-    /// The snapshot that arrived is not wanted: delete it.
+    /// Delete the received snapshot without installing it.
     DiscardSnapshot,
     /// This member's role, epoch or leader changed.
     ChangeRole {
@@ -72,11 +71,11 @@ pub enum ProtocolEffect<M, D> {
         /// The role.
         role: Role,
     },
-    /// Why the protocol did what it did: for the journal.
+    /// Record a protocol decision in the journal.
     Explain(D),
-    /// This leader hands over, because its replica has taken no message for this long: for the journal.
+    /// Journal event: the leader is transferring leadership because its replica has been unresponsive for this duration.
     ReplicaHangs(Duration),
-    /// This member does not lead, and its replica has applied none of the committed entries for this long: for the journal.
+    /// Journal event: a non-leader's replica has applied none of its committed entries for this duration.
     NothingApplied(Duration),
 }
 

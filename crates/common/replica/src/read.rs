@@ -1,12 +1,13 @@
-//! Reads. Those that arrive together share one quorum check. They are answered in order, a limited number of bytes at a time.
+//! The read path. Reads that arrive together share one quorum check. They are served in order, with a byte budget per loop
+//! iteration.
 //!
 //! ```text
-//!   Queries ──▶ batches ──ReadReady──▶ ready ──▶ Answer
+//!   Queries ──▶ batches ──ReadReady──▶ ready ──▶ response
 //!   LocalQuery ───────────────────────▶
 //! ```
 //!
-//! What is confirmed may be answered later: the machine only gets newer. An answer that takes long is made in parts, one a turn, and short ones
-//! pass it ([`StateMachine::begin_attend`]).
+//! Serving a confirmed read later is safe, because the state machine only advances. An expensive read runs incrementally, one
+//! step per iteration, and cheap reads overtake it ([`StateMachine::begin_attend`]).
 
 use crate::request::BOOKKEEPING_BYTES;
 use crate::{Answer, Codec, Effect, Effects, OverloadPolicy, ProtocolCommand, Refusal, Replica, RequestToken};
@@ -14,33 +15,32 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use consensus::{DropReason, Instant, LongQueryId, Position, ReadId, StateMachine};
 
-/// The most reads that may wait; above, they are refused.
+/// Maximum number of pending reads. Further reads are rejected.
 const READS_MAX: usize = 65_536;
 
-/// After about so many bytes of answers the replica lets the driver look at its other work first: a leader that answers for longer
-/// than an election timeout is deposed.
+/// Approximate response bytes after which the replica yields to the driver. A leader that serves reads for longer than an
+/// election timeout is deposed.
 const ANSWER_BYTES_PER_TURN: usize = 4 << 20;
 
-/// Behind so many answers that are made in parts the others wait: each holds what it found.
+/// Maximum number of concurrent incremental reads, since each holds its partial result. At the limit, other reads wait.
 const LONG_MAX: usize = 8;
 
-/// Pending reads.
 pub(crate) struct PendingReads<Q> {
     next: u64,
     waiting: usize,
-    /// What the queries that wait take.
+    /// Memory used by pending queries.
     bytes: usize,
-    /// Those that wait for confirmation, in order of arrival, so the first is the first to be overdue.
+    /// Batches awaiting quorum confirmation, in arrival order and therefore in deadline order.
     batches: BTreeMap<ReadId, ReadBatch<Q>>,
-    /// Those that wait for their turn to be answered.
+    /// Reads that are ready to be served.
     ready: VecDeque<PendingRead<Q>>,
-    /// Those whose answers are made in parts. The first goes on.
+    /// Incremental reads. Only the first makes progress.
     long: VecDeque<LongRead>,
-    /// Whether there was a part in this turn.
+    /// Whether an incremental read has advanced in this iteration.
     had_part: bool,
-    /// Bytes that were answered in this turn.
+    /// Response bytes produced in this iteration.
     answered: usize,
-    /// The driver holds as many answers as it can.
+    /// The driver's response buffers are full.
     shedding: bool,
 }
 
@@ -56,10 +56,10 @@ struct PendingRead<Q> {
     deadline: Instant,
 }
 
-/// A read that is partly answered.
+/// An incremental read in progress.
 struct LongRead {
     token: RequestToken,
-    /// What was applied then.
+    /// The applied position when the read started.
     applied: Position,
     query: LongQueryId,
 }
@@ -88,7 +88,7 @@ impl<Q> PendingReads<Q> {
         self.batches.first_key_value().map_or(Instant::NEVER, |(_, batch)| batch.deadline)
     }
 
-    /// From now on, as much is answered as in any turn.
+    /// Resets the per-iteration budget.
     pub(crate) fn begin_turn(&mut self) {
         (self.answered, self.had_part) = (0, false);
     }
@@ -125,7 +125,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         effects.push(Effect::Command(ProtocolCommand::Read(id)));
     }
 
-    /// Nobody has to confirm it.
+    /// Serves a read without quorum confirmation.
     pub(crate) fn on_local_query(&mut self, token: RequestToken, query: M::Query, effects: &mut Effects<M>) {
         if let Some(read) = self.admit_read(token, query, effects) {
             self.make_ready(read, effects);
@@ -152,12 +152,12 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.answer_ready(effects);
     }
 
-    /// What has a short answer passes those that may have to wait: a sign of life must not come late because others read much.
+    /// Queries with small responses bypass the queue, so that heavy reads cannot delay keep-alives.
     fn make_ready(&mut self, read: PendingRead<M::Query>, effects: &mut Effects<M>) {
         if M::takes_turns(&read.query) { self.reads.ready.push_back(read) } else { self.answer_read(read, effects) }
     }
 
-    /// Answers as many as this turn allows; the rest goes on with the next.
+    /// Serves ready reads until this iteration's budget is spent.
     pub(crate) fn answer_ready(&mut self, effects: &mut Effects<M>) {
         self.continue_long(effects);
         while self.reads.answered < ANSWER_BYTES_PER_TURN && self.reads.long.len() < LONG_MAX {
@@ -198,7 +198,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         effects.push(Effect::Answer { token, answer: Answer::Read(applied, response) });
     }
 
-    /// The machine is about to be replaced, or to take back what it holds.
+    /// Aborts incremental reads before the state machine is replaced or rolled back.
     pub(crate) fn refuse_long(&mut self, effects: &mut Effects<M>) {
         for LongRead { token, query, .. } in core::mem::take(&mut self.reads.long) {
             self.machine.end_attend(query);
@@ -229,7 +229,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// Also what was confirmed: a member that serves nobody may be about to take back what it holds.
+    /// Includes confirmed reads: a member that has stopped serving may be about to roll back its state.
     pub(crate) fn refuse_all_reads(&mut self, effects: &mut Effects<M>) {
         self.refuse_long(effects);
         while let Some(read) = self.reads.ready.pop_front() {

@@ -7,10 +7,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{EntryKind, Instant, NodeId, Position, Role, SessionNote, SideMessage, StateMachine};
 
-/// How many requests a member gives back in an epoch. Members hear of another leader long before.
+/// Maximum number of requests returned to their forwarders per epoch. Members learn of a new leader long before it is reached.
 const GIVEN_BACK_MAX: usize = 100_000;
 
-/// About what it costs to keep account of a request, an answer or a message.
+/// Approximate memory overhead of tracking one request, response or message.
 pub(crate) const BOOKKEEPING_BYTES: usize = 256;
 
 /// Requests that were not sent yet: there is no leader, the link to the leader is down, or the log is full for now. They have had no effect, so they
@@ -18,13 +18,14 @@ pub(crate) const BOOKKEEPING_BYTES: usize = 256;
 pub(crate) struct UnsentRequests<R> {
     queue: VecDeque<WriteRequest<R>>,
     bytes: usize,
-    /// How many have left the queue so far.
+    /// Total number of requests dequeued.
     popped: usize,
-    /// For each [`ProtocolReport::Barrier`](crate::ProtocolReport::Barrier) that waits: it passes when so many have left.
+    /// For each pending [`ProtocolReport::Barrier`](crate::ProtocolReport::Barrier), the value of `popped` at which it is
+    /// released.
     barriers: VecDeque<usize>,
 }
 
-/// The memory that a waiting request takes: its bytes, and about what it costs to keep account of it.
+/// Approximate memory used by a pending request, including bookkeeping.
 pub(crate) fn weight(encoded: &Bytes) -> usize {
     encoded.len() + BOOKKEEPING_BYTES
 }
@@ -32,12 +33,12 @@ pub(crate) fn weight(encoded: &Bytes) -> usize {
 /// A write request in progress.
 pub(crate) struct WriteRequest<R> {
     pub(crate) id: RequestId,
-    /// Whom to answer; `None` if another member's client asks, or time itself.
+    /// Identifies the local caller. `None` for requests that another member forwarded or a timer generated.
     pub(crate) token: Option<RequestToken>,
-    /// The member whose client asks.
+    /// The member that received the request from its client.
     pub(crate) from: NodeId,
     pub(crate) deadline: Instant,
-    /// Encoded once, as it would be forwarded; also how much room it takes.
+    /// The request as encoded for forwarding. Also used for memory accounting.
     pub(crate) encoded: Bytes,
     pub(crate) kind: EntryKind,
     pub(crate) request: R,
@@ -58,7 +59,7 @@ impl<R> UnsentRequests<R> {
         self.bytes
     }
 
-    /// Of the oldest: all have the same patience.
+    /// The oldest request's deadline. It is the earliest, because all requests have the same timeout.
     pub(crate) fn deadline(&self) -> Instant {
         self.queue.front().map_or(Instant::NEVER, |request| request.deadline)
     }
@@ -73,7 +74,6 @@ impl<R> UnsentRequests<R> {
         self.queue.push_front(request);
     }
 
-    /// Takes all of `others`.
     pub(crate) fn append(&mut self, others: &mut UnsentRequests<R>) {
         self.queue.append(&mut others.queue);
         self.bytes += core::mem::take(&mut others.bytes);
@@ -86,7 +86,7 @@ impl<R> UnsentRequests<R> {
         Some(request)
     }
 
-    /// Puts a barrier behind the requests that wait now.
+    /// Adds a barrier after the currently queued requests.
     pub(crate) fn push_barrier(&mut self) {
         self.barriers.push_back(self.popped + self.queue.len());
     }
@@ -99,7 +99,7 @@ impl<R> UnsentRequests<R> {
         if self.deadline() <= now { self.pop() } else { None }
     }
 
-    /// What other members forwarded to us as their leader is not ours to forward again: they watch over it themselves.
+    /// Removes the requests forwarded by other members. They must not be forwarded again, because their origin tracks them.
     fn take_foreign(&mut self) -> Vec<WriteRequest<R>> {
         if self.queue.iter().all(|request| request.token.is_some()) {
             return Vec::new();
@@ -123,7 +123,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// A member forwarded its clients' writes to us, its leader; or gives back ours, which it has not proposed and never will.
+    /// Handles writes forwarded to this leader, or local writes returned by a former leader that will never propose them.
     pub(crate) fn on_told(&mut self, from: NodeId, note: SideMessage, effects: &mut Effects<M>) {
         let proposals = match note {
             SideMessage::Request(proposals) => proposals,
@@ -146,18 +146,18 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// This one was not proposed by whom it was forwarded to. Its client may have been answered meanwhile.
+    /// Requeues a forwarded request that the leader returned unproposed, unless its client already has a response.
     fn take_back(&mut self, id: RequestId, kind: EntryKind, encoded: Bytes, request: M::Request) {
         let Some((token, deadline, epoch)) = self.waiting.take_forwarded(id) else { return };
-        // It is over, even if that is not known here yet.
+        // That epoch has ended, even if the local protocol has not learned it yet.
         self.given_back_in = self.given_back_in.max(epoch);
         self.unsent.push(WriteRequest { id, token, from: self.me, deadline, encoded, kind, request });
     }
 
-    /// The protocol's half has neither proposed nor sent these.
+    /// Handles requests that the protocol neither proposed nor forwarded.
     pub(crate) fn on_not_sent(&mut self, requests: Vec<EncodedRequest>, effects: &mut Effects<M>) {
         for EncodedRequest { id, from, kind, encoded } in requests {
-            // One of this member's for which nobody waits is dropped. So are those from timers.
+            // Drop local requests without a waiting caller, including those generated by timers.
             let waited = if from == self.me {
                 self.waiting.take_unsent(id)
             } else {
@@ -172,7 +172,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// Gives back what others forwarded to us as their leader and we have not proposed: they may forward it to the next one.
+    /// Returns unproposed requests to the members that forwarded them, which can retry with the next leader.
     fn give_back_foreign(&mut self, effects: &mut Effects<M>) {
         let mut by_member: BTreeMap<NodeId, Vec<(EntryKind, Bytes)>> = BTreeMap::new();
         for WriteRequest { id, from, encoded, kind, .. } in self.unsent.take_foreign() {
@@ -186,7 +186,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// Clients of this member were heard from, or one came with a session: the leader is to know.
+    /// Notifies the leader of local session activity, or of a client that reconnected with an existing session.
     pub(crate) fn tell_of_sessions(&mut self, note: SessionNote, effects: &mut Effects<M>) {
         match self.leader() {
             Some(leader) if leader == self.me => self.hear_of_sessions(self.me, note, effects),
@@ -213,7 +213,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         effects.push(Effect::Command(ProtocolCommand::TellOfSessions { leadership: self.leadership, to, note }));
     }
 
-    /// Proposes or forwards the unsent requests, if there is a leader that takes them.
+    /// Proposes or forwards the unsent requests, if a leader can accept them.
     pub(crate) fn hand_over(&mut self, effects: &mut Effects<M>) {
         self.begin_to_lead();
         if self.role != Role::Leader && !self.forwards_due() {
@@ -223,7 +223,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         while !self.due.is_empty() || self.unsent.len() > 0 {
             match (self.next(), self.leader()) {
                 (Some(next), _) => self.propose(next, effects),
-                // Only over a link that stands: what was not sent can still be sent to the next leader.
+                // Forward only over an established link: unsent requests can still go to the next leader.
                 (None, Some(leader)) if self.takes_forwarded(leader) => self.forward(leader, effects),
                 _ => break,
             }
@@ -232,19 +232,19 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.hand_over_change(effects);
     }
 
-    /// Lets the barriers pass that no request is ahead of. Those of a leadership that has ended wait for nothing.
+    /// Releases the barriers with no request ahead of them, or all barriers if this member is no longer the leader.
     pub(crate) fn pass_barriers(&mut self, effects: &mut Effects<M>) {
         while (self.role != Role::Leader || self.unsent.is_at_barrier()) && self.unsent.barriers.pop_front().is_some() {
             effects.push(Effect::Command(ProtocolCommand::BarrierPassed));
         }
     }
 
-    /// Whether what is forwarded to this leader now may reach it while it leads.
+    /// Whether a request forwarded now could reach `leader` while it is still the leader.
     fn takes_forwarded(&self, leader: NodeId) -> bool {
         leader != self.me && self.linked.contains(&leader) && self.given_back_in != Some(self.epoch)
     }
 
-    /// A known mistake: what time has brought about is not forgotten with the term.
+    /// Injected bug for mutation testing: timer-generated requests outlive their term.
     fn forwards_due(&self) -> bool {
         #[cfg(feature = "mutants")]
         return self.options.mutant == Some(crate::Mutant::ForwardDue);
@@ -260,7 +260,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         WriteRequest { id, token, from: self.me, deadline, encoded, kind, request }
     }
 
-    /// The next for the log: what has been due for a while before what clients want.
+    /// Timer-generated requests take priority over client requests.
     fn next_for_log(&mut self) -> Option<WriteRequest<M::Request>> {
         self.due.pop_front().or_else(|| self.unsent.pop())
     }
@@ -303,7 +303,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         effects.push(Effect::Command(ProtocolCommand::Forward { leadership: self.leadership, requests }));
     }
 
-    /// Forwards once more what was already forwarded to a leader that died: it may be applied twice.
+    /// Injected bug: resends a request already forwarded to a failed leader, so it may be applied twice.
     #[cfg(feature = "mutants")]
     pub(crate) fn forward_again(&mut self, id: RequestId, token: Option<RequestToken>, deadline: Instant, encoded: Bytes) {
         let kind = EntryKind::Command;

@@ -7,33 +7,32 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{DropReason, Instant, NodeId, SmallSet, StateMachine};
 
-/// Which part of the time after which a link counts as lost a leader has to give something back.
+/// A former leader has `lost_link_timeout` divided by this value to return unproposed requests.
 const RETURN_PART: u32 = 4;
 
 /// Requests that were proposed or forwarded, and are not applied yet.
 #[derive(Default)]
 pub(crate) struct PendingWrites {
     pending: BTreeMap<RequestId, PendingWrite>,
-    /// Deadlines, so that the next one is found without looking at all.
+    /// Index of `pending` by deadline.
     deadlines: BTreeSet<(Instant, RequestId)>,
     bytes: usize,
 }
 
 struct PendingWrite {
     token: Option<RequestToken>,
-    /// The epoch of the leader that it was handed to.
+    /// The epoch of the leader that the request was submitted to.
     epoch: u64,
-    /// That leader, if it is another member.
+    /// The leader that the request was forwarded to. `None` if proposed locally.
     forwarded: Option<NodeId>,
-    /// That epoch is over, and its leader may still give this back.
+    /// The epoch has ended, but its leader may still return the request.
     is_late: bool,
     deadline: Instant,
-    /// The deadline that it came with: others may be sooner.
+    /// The initial value of `deadline`, which may since have been shortened.
     until: Instant,
     encoded: Bytes,
 }
 
-/// Brings a deadline forward.
 fn hurry(deadlines: &mut BTreeSet<(Instant, RequestId)>, id: RequestId, pending: &mut PendingWrite, deadline: Instant) {
     if pending.deadline > deadline {
         deadlines.remove(&(pending.deadline, id));
@@ -64,7 +63,7 @@ impl PendingWrites {
         deadline: Instant,
         encoded: Bytes,
     ) {
-        // Other members' clients are answered there.
+        // The originating member responds to its own clients.
         if token.is_none() {
             return;
         }
@@ -72,7 +71,7 @@ impl PendingWrites {
         self.deadlines.insert((deadline, id));
         let earlier =
             self.pending.insert(id, PendingWrite { token, epoch, forwarded, is_late: false, deadline, until: deadline, encoded });
-        assert!(earlier.is_none(), "a request id was used twice: {id:?}");
+        assert!(earlier.is_none(), "duplicate request id {id:?}");
     }
 
     fn remove(&mut self, id: RequestId) -> Option<PendingWrite> {
@@ -82,26 +81,26 @@ impl PendingWrites {
         Some(pending)
     }
 
-    /// The link to the leader is gone, and with it perhaps what was forwarded over it.
+    /// Called when the link to the leader drops, since forwarded requests may have been lost with it.
     pub(crate) fn hurry_forwarded(&mut self, deadline: Instant) {
         for (&id, pending) in self.pending.iter_mut().filter(|(_, pending)| pending.forwarded.is_some()) {
             hurry(&mut self.deadlines, id, pending, deadline);
         }
     }
 
-    /// The leader that was to propose it gives it back: who waits for it, until when, and the epoch in which that led, unless it is known to
-    /// be over.
+    /// Removes a request that the leader returned. Yields its token, its original deadline, and the leader's epoch unless that is
+    /// known to have ended.
     pub(crate) fn take_forwarded(&mut self, id: RequestId) -> Option<(Option<RequestToken>, Instant, Option<u64>)> {
         self.pending.get(&id)?.forwarded?;
         self.remove(id).map(|pending| (pending.token, pending.until, (!pending.is_late).then_some(pending.epoch)))
     }
 
-    /// It has not left this member after all: who waits for it, and until when.
+    /// Removes a request that was never sent. Returns its token and original deadline.
     pub(crate) fn take_unsent(&mut self, id: RequestId) -> Option<(Option<RequestToken>, Instant)> {
         self.remove(id).map(|pending| (pending.token, pending.until))
     }
 
-    /// Waits until `deadline` for the leader of an epoch that is over to give this back, if it is one of `linked`.
+    /// Gives the former leader until `deadline` to return the request, provided it is in `connected_peers`.
     fn wait_for_return(&mut self, id: RequestId, epoch: u64, linked: &SmallSet<NodeId>, deadline: Instant) -> bool {
         let Some(pending) = self.pending.get_mut(&id) else { return false };
         if pending.is_late || !pending.forwarded.is_some_and(|leader| linked.contains(&leader)) {
@@ -118,18 +117,18 @@ impl PendingWrites {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// The entry of request `id` was applied.
+    /// Responds to request `id` after its entry was applied.
     pub(crate) fn respond(&mut self, id: RequestId, response: M::Response, effects: &mut Effects<M>) {
         if let Some(PendingWrite { token: Some(token), .. }) = self.waiting.remove(id) {
             effects.push(Effect::Answer { token, answer: Answer::Applied(self.machine.applied(), response) });
         }
     }
 
-    /// The first entry of `epoch` was applied. Epochs only grow along the log, so what an earlier leader put there and has not
-    /// been applied by now never will be: its clients need not wait any longer. But a leader that lives, such as one that handed over,
-    /// gives back what it has not proposed ([`Self::on_told`]); for that they wait a moment.
+    /// Called once the first entry of `epoch` is applied. Epochs are monotonic along the log, so unapplied proposals of earlier
+    /// leaders are lost and can be rejected. A former leader that is still alive, as after a transfer, returns the requests it
+    /// has not proposed ([`Self::on_side_message`]), so requests forwarded to it get a grace period.
     ///
-    /// Nothing else is handed over a second time: a copy may still be on its way to a leader, and both would be applied.
+    /// Only returned requests are retried. For any other, a copy may still be in flight to a leader, and both would be applied.
     pub(crate) fn settle_before(&mut self, epoch: u64, effects: &mut Effects<M>) {
         let patience = self.now + self.options.lost_link_timeout / RETURN_PART;
         for id in self.waiting.of_epochs_before(epoch) {
@@ -139,7 +138,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// The same, but nobody waits for what might be given back.
+    /// Like [`Self::resolve_before_epoch`], without the grace period.
     pub(crate) fn refuse_before(&mut self, epoch: u64, effects: &mut Effects<M>) {
         for id in self.waiting.of_epochs_before(epoch) {
             self.refuse_one(id, effects);
@@ -147,7 +146,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     fn refuse_one(&mut self, id: RequestId, effects: &mut Effects<M>) {
-        let pending = self.waiting.remove(id).expect("listed a moment ago");
+        let pending = self.waiting.remove(id).expect("request is pending");
         #[cfg(feature = "mutants")]
         if self.options.mutant == Some(crate::Mutant::ForwardTwice) && pending.forwarded.is_some() {
             self.forward_again(id, pending.token, pending.deadline, pending.encoded);
@@ -156,11 +155,11 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         refuse(pending.token, Refusal::LeaderChanged, effects);
     }
 
-    /// This member serves nobody any more: what waits here is refused, whether it was done or not.
+    /// Rejects all pending requests when the member stops serving, whether or not they took effect.
     pub(crate) fn refuse_all(&mut self, effects: &mut Effects<M>) {
         let ids: Vec<RequestId> = self.waiting.pending.keys().copied().collect();
         for id in ids {
-            let pending = self.waiting.remove(id).expect("listed a moment ago");
+            let pending = self.waiting.remove(id).expect("request is pending");
             refuse(pending.token, Refusal::LeaderChanged, effects);
         }
         self.unsent.append(&mut self.changes.waiting);
@@ -170,9 +169,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.refuse_all_reads(effects);
     }
 
-    /// The protocol took none of these.
+    /// Rejects requests that the protocol failed to forward.
     pub(crate) fn refuse_forwarded(&mut self, ids: Vec<RequestId>, reason: DropReason, effects: &mut Effects<M>) {
-        // The leader was just named, and does not lead yet.
+        // `NoLeader`: the leader was just elected and is not active yet.
         let refusal = if reason == DropReason::NoLeader { Refusal::LeaderChanged } else { Refusal::TooManyRequests };
         for id in ids {
             if let Some(pending) = self.waiting.remove(id) {
@@ -181,13 +180,12 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// Nobody waits for ever.
     pub(crate) fn refuse_overdue(&mut self, effects: &mut Effects<M>) {
         while let Some(&(deadline, id)) = self.waiting.deadlines.first() {
             if deadline > self.now {
                 break;
             }
-            let pending = self.waiting.remove(id).expect("each deadline has its request");
+            let pending = self.waiting.remove(id).expect("every deadline has a pending request");
             let linked = self.leader().is_none_or(|leader| leader == self.me || self.linked.contains(&leader));
             let refusal = match pending.forwarded {
                 _ if pending.is_late => Refusal::LeaderChanged,

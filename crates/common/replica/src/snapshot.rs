@@ -1,4 +1,4 @@
-//! Decides when a snapshot is taken and hands it to the driver. Installs received snapshots.
+//! Schedules snapshots and installs those received from the leader.
 
 use crate::apply::ApplyQueue;
 use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
@@ -19,7 +19,7 @@ impl SinceSnapshot {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// Begins a snapshot if enough has happened since the last one.
+    /// Starts a snapshot once the entry or byte threshold is reached.
     pub(crate) fn consider_snapshot(&mut self, effects: &mut Effects<M>) {
         let SinceSnapshot { entries, bytes } = self.since_snapshot;
         let due = entries >= self.options.snapshot_entries || bytes >= self.options.snapshot_bytes;
@@ -28,7 +28,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    /// Begins a snapshot unless one is being taken.
+    /// Starts a snapshot unless one is in progress.
     pub(crate) fn begin_snapshot(&mut self, effects: &mut Effects<M>) {
         if self.taking.is_some() {
             return;
@@ -40,7 +40,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         effects.push(Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)));
     }
 
-    /// The log before the snapshot may go, but for what followers that lag a little still need.
+    /// Lets the protocol compact the log up to the snapshot, except for a tail kept for lagging followers.
     pub(crate) fn on_snapshot_saved(&mut self, snapshot: Snapshot, effects: &mut Effects<M>) {
         if self.taking.as_ref() != Some(&snapshot) {
             return;
@@ -49,20 +49,20 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         effects.push(Effect::Command(ProtocolCommand::Durable(snapshot)));
     }
 
-    /// The leader's snapshot takes the place of everything here, also of a snapshot in progress.
+    /// The leader's snapshot supersedes all local state, including a snapshot in progress.
     pub(crate) fn on_install(&mut self) {
         self.taking = None;
     }
 
     pub(crate) fn on_installed(&mut self, snapshot: Snapshot, machine: M, effects: &mut Effects<M>) {
-        assert_eq!(machine.applied(), snapshot.position, "a snapshot holds something else than it says");
+        assert_eq!(machine.applied(), snapshot.position, "snapshot data does not match its metadata");
         self.refuse_long(effects);
         self.machine = machine;
         self.applying = ApplyQueue::default();
         self.taking = None;
         self.configuration = snapshot.configuration.clone();
         self.since_snapshot = SinceSnapshot::default();
-        // What earlier leaders were given is in it or will never be; which of the two, nobody here will see.
+        // Requests submitted to earlier leaders are either in the snapshot or lost. This member cannot determine which.
         self.refuse_before(snapshot.position.epoch, effects);
         effects.push(Effect::Command(ProtocolCommand::Installed(snapshot)));
     }

@@ -1,43 +1,44 @@
-//! Watches whether a replica still takes its messages.
+//! Detects a stalled replica.
 //!
-//! Heartbeats go on without the replica, so nobody else would notice that it stands still. A leader sends it a probe now and then.
+//! Heartbeats do not involve the replica, so peers cannot detect a stall. The leader therefore probes its own replica
+//! periodically.
 //!
-//! - A probe that arrives late tells the replica that it has heard no client meanwhile. Nothing expires for a moment, and leases get that time back.
-//! - If a probe has no answer for much longer, the leader hands over: no write gets past a replica that hangs.
+//! - A delayed probe shows that the replica was not processing client messages. Expiry is briefly suspended, and leases are
+//!   extended by the delay.
+//! - If a probe stays unacknowledged much longer, the leader transfers leadership, because a hung replica blocks all writes.
 //!
-//! Any other member can only tell its operator. It does so if its replica has entries, and applies none for the same [`hang_timeout`].
+//! A non-leader can only warn the operator. It does so if its replica applies none of its pending entries within
+//! [`hang_timeout`].
 
 use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
 use consensus::{Instant, StateMachine};
 use core::time::Duration;
 
-/// So many probes are sent in the time that counts as a stall.
+/// Number of probes per stall timeout.
 const PROBES_PER_STALL: u32 = 2;
-/// A member that takes no step for so many times that time was paused.
+/// Gap between steps, in stall timeouts, above which the process is considered to have been paused.
 const STALLS_PER_PAUSE: u32 = 4;
-/// A late probe is a new stall only if none was late for so many times that time. Otherwise nothing would expire under a lasting load.
+/// Minimum gap between delayed probes, in stall timeouts, to count as a new stall. Without it, nothing would expire under
+/// sustained load.
 const STALLS_APART: u32 = 2;
-/// A replica hangs if it stands still for so many times that time.
+/// Time, in stall timeouts, after which a stalled replica is considered hung.
 const STALLS_PER_HANG: u32 = 20;
-/// But no sooner than this: short timeouts make no command quicker.
+/// Minimum hang timeout. Short configured timeouts do not make commands any faster.
 const HANG_MIN: Duration = Duration::from_secs(20);
 
-/// The protocol's record of its probes.
+/// The leader's probe state.
 #[derive(Default)]
 pub(crate) struct ReplicaProbes {
-    /// When the last probe was sent.
     sent: Instant,
-    /// When the leader last took a step.
+    /// Time of the leader's last step.
     looked: Instant,
-    /// While it has no answer: when the leader hands over.
+    /// Deadline for the outstanding probe, after which leadership is transferred.
     hangs_at: Option<Instant>,
 }
 
-/// What a leader has to do about its replica.
 pub(crate) enum ProbeAction {
-    /// Send a probe.
     Send,
-    /// Hand over: the replica has not answered for this long.
+    /// The replica has been unresponsive for this duration.
     HandOver(Duration),
 }
 
@@ -46,7 +47,7 @@ impl ReplicaProbes {
     pub(crate) fn look(&mut self, now: Instant, stall: Duration) -> Option<ProbeAction> {
         let gap = now.since(core::mem::replace(&mut self.looked, now));
         if gap > stall * STALLS_PER_PAUSE {
-            // The whole process stood still: that says nothing about the replica.
+            // The whole process was paused, so do not count the gap against the replica.
             self.hangs_at = self.hangs_at.map(|at| at + gap);
         }
         let action = match self.hangs_at {
@@ -66,19 +67,20 @@ impl ReplicaProbes {
     }
 }
 
-/// How long the replica of a member that does not lead has left its entries unapplied.
+/// Tracks how long a non-leader's replica has left entries unapplied.
 #[derive(Default)]
 pub(crate) struct ApplyWait {
-    /// When the member last took a step.
+    /// Time of the member's last step.
     looked: Instant,
-    /// The time since the replica last applied something. Pauses of the whole process do not count.
+    /// Time since the last apply, excluding process pauses.
     waited: Duration,
-    /// How much of that was reported.
+    /// The value of `waited` at the last report.
     reported: Duration,
 }
 
 impl ApplyWait {
-    /// Called after each step while entries wait. Returns how long they have waited: first at the hang timeout, then whenever the wait has doubled.
+    /// Called after each step while entries are pending. Returns the wait so far, first at the hang timeout and then each time it
+    /// doubles.
     pub(crate) fn look(&mut self, now: Instant, stall: Duration) -> Option<Duration> {
         let gap = now.since(core::mem::replace(&mut self.looked, now));
         if gap <= stall * STALLS_PER_PAUSE {
@@ -91,18 +93,18 @@ impl ApplyWait {
         Some(self.waited)
     }
 
-    /// When to look again, so that the gap is not taken for a pause.
+    /// Time of the next poll, early enough that the gap is not mistaken for a pause.
     pub(crate) fn deadline(&self, stall: Duration) -> Instant {
         self.looked + stall
     }
 
-    /// The replica has applied something, has nothing to apply, or is a leader's and gets probes.
+    /// Called when the replica makes progress, is idle, or belongs to a leader, which uses probes instead.
     pub(crate) fn restart(&mut self, now: Instant) {
         *self = ApplyWait { looked: now, ..ApplyWait::default() };
     }
 }
 
-/// A replica that stands still for this long hangs.
+/// Time after which a stalled replica is considered hung.
 fn hang_timeout(stall: Duration) -> Duration {
     (stall * STALLS_PER_HANG).max(HANG_MIN)
 }
@@ -113,9 +115,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         if self.leading && late >= stall / PROBES_PER_STALL {
             let was_late = self.late_probe_at.replace(self.now);
             if was_late.is_none_or(|at| at + stall * STALLS_APART <= sent) {
-                // It may have stood still since just after the probe before.
+                // The stall may have begun right after the previous probe.
                 self.machine.stalled(late + stall / PROBES_PER_STALL);
-                // After a long command the other members are late, too, with news of their clients.
+                // After a slow command, the other members' reports of client activity are delayed too.
                 self.timers_rest_until = self.now + stall;
             }
         }

@@ -3,11 +3,11 @@
 use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, RequestToken};
 use consensus::{DropReason, Instant, NodeId, Role, StateMachine};
 
-/// A leadership transfer whose outcome a caller waits for.
+/// A leadership transfer in progress.
 pub(crate) struct LeaderTransfer {
     token: RequestToken,
     to: Option<NodeId>,
-    /// The target may have been told to stand, and nobody may ever win: then nothing ends it but time.
+    /// The election that the target starts may never produce a leader, so the transfer needs a timeout.
     pub(crate) deadline: Instant,
 }
 
@@ -18,7 +18,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         } else if to == Some(self.me) {
             Answer::Transferred
         } else {
-            // A later wish replaces an earlier one, as in the protocol.
+            // A new request supersedes the pending one, as in the protocol.
             self.end_transfer(Answer::Refused(Refusal::TimedOut), effects);
             self.transfer = Some(LeaderTransfer { token, to, deadline: self.now + self.options.request_timeout });
             effects.push(Effect::Command(ProtocolCommand::TransferLeadership(to)));
@@ -27,7 +27,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         effects.push(Effect::Answer { token, answer });
     }
 
-    /// The role changed: the transfer has ended once a leader is known, be it this member again.
+    /// Called on a role change. The transfer ends once any leader is known, even if it is this member again.
     pub(crate) fn note_leader_for_transfer(&mut self, effects: &mut Effects<M>) {
         let (Some(transfer), Some(leader)) = (&self.transfer, self.leader()) else { return };
         let wanted = transfer.to.map_or(leader != self.me, |to| to == leader);
@@ -42,7 +42,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 }
 
-/// What a dropped transfer means to who asked for it.
+/// Maps the reason for a dropped transfer to the caller's response.
 pub(crate) fn refusal<R>(reason: DropReason) -> Answer<R> {
     Answer::Refused(match reason {
         DropReason::BadTarget => Refusal::BadTransferee,

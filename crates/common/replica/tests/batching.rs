@@ -1,4 +1,4 @@
-//! Under load a leader's proposals wait for the round before them, and go together.
+//! Under load, the leader batches proposals while the previous round is in flight.
 
 use crate::harness::{Cluster, ids, is_applied};
 use consensus::{EntryKind, Input, NodeId};
@@ -9,7 +9,7 @@ use std::time::Duration;
 const DELAY: Duration = Duration::from_millis(3);
 const ITEMS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// A leader that has got five writes, one after the other, and no answer from its followers yet.
+/// A cluster whose leader has received five separate writes and no follower acknowledgments yet.
 fn with_five_writes(options: Options) -> (Cluster, NodeId, [RequestToken; 5]) {
     let mut cluster = Cluster::new(&Options { batch_delay_max: DELAY, ..options });
     let leader = cluster.leader();
@@ -18,7 +18,7 @@ fn with_five_writes(options: Options) -> (Cluster, NodeId, [RequestToken; 5]) {
     (cluster, leader, tokens)
 }
 
-/// How many entries each append has that is on its way to a follower.
+/// The entry count of each append in flight to one follower.
 fn appends(cluster: &mut Cluster) -> Vec<usize> {
     let follower = cluster.follower();
     let count = |(_, to, message): &(NodeId, NodeId, Message)| match &message.body {
@@ -40,7 +40,7 @@ fn two_writes_leave_at_once_and_the_others_with_the_commit() {
 
 #[test]
 fn without_a_commit_they_leave_after_the_delay_in_proposals_of_the_usual_size() {
-    // A command has 17 bytes.
+    // Each command is 17 bytes.
     for (batch_bytes_max, wanted) in [(1 << 20, &[1, 1, 3][..]), (34, &[1, 1, 2, 1])] {
         let (mut cluster, leader, _) = with_five_writes(Options { batch_bytes_max, ..Options::default() });
         cluster.now = cluster.now + DELAY;

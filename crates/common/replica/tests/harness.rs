@@ -1,4 +1,4 @@
-//! The members of a test's cluster, their disks, and the network between them.
+//! A test cluster with simulated disks and network.
 
 use bytes::Bytes;
 use consensus::{
@@ -13,13 +13,13 @@ use replica::{
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// Appends every command to a list; answers with its length. At `rings` time itself appends "ring", if this member leads.
-/// "long" takes [`PARTS`] parts.
+/// A state machine that appends each command to a list and responds with the list. At `alarm_at`, the leader proposes "ring".
+/// Applying "long" takes [`STEPS`] steps.
 #[derive(Debug)]
 pub(crate) struct List {
-    /// How many parts are left of "long", and where it stands.
+    /// Remaining steps and log position of the "long" command being applied.
     pub(crate) long: Option<(usize, Position)>,
-    /// How many parts are left of each answer that is made in parts.
+    /// Remaining steps of each incremental read.
     pub(crate) slow: Vec<usize>,
     pub(crate) items: Vec<Bytes>,
     pub(crate) applied: Position,
@@ -27,19 +27,18 @@ pub(crate) struct List {
     pub(crate) stalled: Duration,
 }
 
-/// See [`List`].
+/// Number of steps in an incremental command or read.
 pub(crate) const PARTS: usize = 50;
 
-/// What can be asked of a list.
 #[derive(Clone, Debug)]
 pub(crate) enum Look {
-    /// Everything in it.
+    /// Returns all items.
     Items,
-    /// Nothing: whether somebody is there.
+    /// Liveness check with an empty response.
     Alive,
-    /// Everything in it, in [`PARTS`] parts.
+    /// Returns all items after [`STEPS`] steps.
     Slowly,
-    /// Everything in it; the question is long, too.
+    /// Like `Items`, with a large request payload.
     Long(Bytes),
 }
 
@@ -81,7 +80,7 @@ impl StateMachine for List {
         Some(self.apply(position, command, events))
     }
     fn continue_apply(&mut self, events: &mut Vec<Self::Event>) -> Option<Vec<Bytes>> {
-        let (left, position) = self.long.take().expect("something long was begun");
+        let (left, position) = self.long.take().expect("incremental apply is in progress");
         if left > 1 {
             self.long = Some((left - 1, position));
             return None;
@@ -110,7 +109,7 @@ impl StateMachine for List {
         (*left == 0).then(|| self.items.clone())
     }
     fn end_attend(&mut self, query: LongQueryId) {
-        assert_ne!(self.slow[query.0 as usize], 0, "it was answered");
+        assert_ne!(self.slow[query.0 as usize], 0, "query already completed");
     }
     fn takes_turns(look: &Look) -> bool {
         !matches!(look, Look::Alive)
@@ -148,7 +147,7 @@ impl Restore for List {
     }
 }
 
-/// An id of 16 bytes, then the item. An item "poison" cannot be decoded.
+/// Encodes a 16-byte id followed by the item. Decoding the item "poison" fails.
 pub(crate) struct Plain {
     pub(crate) next: u128,
 }
@@ -180,7 +179,7 @@ impl Codec for Plain {
         }
         let (id, item) = self.decode_request(entry.kind, &entry.data)?;
         if item == "poison" {
-            Err(Undecodable("it is poison".into()))
+            Err(Undecodable("poisoned entry".into()))
         } else {
             Ok(DecodedEntry { id: Some(id), command: Some(item) })
         }
@@ -191,38 +190,37 @@ pub(crate) struct Member {
     pub(crate) protocol: ProtocolRunner<Raft>,
     pub(crate) replica: Replica<List, Plain>,
     pub(crate) commands: VecDeque<ProtocolCommand>,
-    /// What waits for the replica.
+    /// The replica's inbox.
     pub(crate) events: VecDeque<Event<List, Bytes, Look>>,
-    /// The replica's thread is busy, and takes nothing.
+    /// Simulates a busy replica thread that consumes no events.
     pub(crate) is_busy: bool,
     pub(crate) log: Vec<Entry>,
     pub(crate) answers: BTreeMap<RequestToken, Answer<Vec<Bytes>>>,
     pub(crate) chunks: Vec<Bytes>,
     pub(crate) cut: u64,
-    /// The snapshots that it was to send.
     pub(crate) leaving: Vec<(NodeId, Message)>,
     pub(crate) stopped: Option<String>,
-    /// What it has reported of a replica that applies nothing, in seconds.
+    /// Durations of the reported apply stalls, in seconds.
     pub(crate) nothing_applied: Vec<u64>,
 }
 
 impl Member {
-    /// Lets the replica handle an event. Its commands wait.
+    /// Runs the replica on one event and queues the resulting commands.
     pub(crate) fn run_replica(&mut self, now: Instant, event: Event<List, Bytes, Look>) {
         let mut effects = Vec::new();
         self.replica.handle(now, WallTime::default(), event, &mut effects);
         for effect in effects {
             match effect {
                 Effect::Command(command) => self.commands.push_back(command),
-                Effect::Answer { token, answer } => assert!(self.answers.insert(token, answer).is_none(), "answered twice"),
+                Effect::Answer { token, answer } => assert!(self.answers.insert(token, answer).is_none(), "duplicate response"),
                 Effect::Stop(why) => self.stopped = Some(why),
                 Effect::Serving(_) => {}
-                other => panic!("not expected here: {other:?}"),
+                other => panic!("unexpected effect: {other:?}"),
             }
         }
     }
 
-    /// When the first timer fires, and whether it is the replica's.
+    /// The earliest timer deadline, and whether it belongs to the replica.
     fn deadline(&self) -> (Instant, bool) {
         let replicas = if self.is_busy { Instant::NEVER } else { self.replica.deadline() };
         if self.stopped.is_some() { (Instant::NEVER, true) } else { (self.protocol.deadline(), false).min((replicas, true)) }
@@ -233,7 +231,7 @@ pub(crate) struct Cluster {
     pub(crate) now: Instant,
     pub(crate) members: BTreeMap<NodeId, Member>,
     pub(crate) dead: BTreeSet<NodeId>,
-    /// Links that carry nothing, and whose members do not know it.
+    /// Links that silently drop all messages.
     pub(crate) silent: BTreeSet<(NodeId, NodeId)>,
     pub(crate) mail: VecDeque<(NodeId, NodeId, Message)>,
     pub(crate) token: u64,
@@ -289,23 +287,23 @@ impl Cluster {
     }
 
     pub(crate) fn member(&mut self, id: NodeId) -> &mut Member {
-        self.members.get_mut(&id).expect("a member")
+        self.members.get_mut(&id).expect("member exists")
     }
 
-    /// Lets one member's replica handle an event, and the member all that follows from it.
+    /// Delivers an event to a member's replica and runs the member until it is idle.
     pub(crate) fn tell(&mut self, id: NodeId, event: Event<List, Bytes, Look>) {
         self.member(id).events.push_back(event);
         self.run(id, VecDeque::new());
     }
 
-    /// The same for an input to its protocol.
+    /// Like [`Self::send_event`], for a protocol input.
     pub(crate) fn step(&mut self, id: NodeId, input: Input<Message>) {
         self.run(id, VecDeque::from([input]));
     }
 
-    /// Runs both halves of a member until they have nothing more to say to each other. Its disk answers at once.
+    /// Runs both halves of a member until they are idle. Disk operations complete immediately.
     pub(crate) fn run(&mut self, id: NodeId, mut inputs: VecDeque<Input<Message>>) {
-        let member = self.members.get_mut(&id).expect("a member");
+        let member = self.members.get_mut(&id).expect("member exists");
         while member.stopped.is_none() {
             let mut effects = Vec::new();
             if let Some(command) = member.commands.pop_front() {
@@ -341,7 +339,7 @@ impl Cluster {
                     | ProtocolEffect::Explain(_)
                     | ProtocolEffect::ReplicaHangs(_)
                     | ProtocolEffect::InstallSnapshot { .. } => {}
-                    other => panic!("not expected here: {other:?}"),
+                    other => panic!("unexpected effect: {other:?}"),
                 }
             }
         }
@@ -355,13 +353,13 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass, timer by timer.
+    /// Advances the clock, firing timers in order.
     pub(crate) fn advance(&mut self, span: Duration) {
         let end = self.now + span;
         self.deliver();
         loop {
             let living = self.members.iter().filter(|(id, _)| !self.dead.contains(id));
-            let ((due, is_replicas), id) = living.map(|(&id, member)| (member.deadline(), id)).min().expect("a living member");
+            let ((due, is_replicas), id) = living.map(|(&id, member)| (member.deadline(), id)).min().expect("a member is alive");
             if due > end {
                 break;
             }
@@ -384,12 +382,12 @@ impl Cluster {
             }
             self.advance(Duration::from_millis(100));
         }
-        panic!("nobody leads after ten seconds");
+        panic!("no leader after 10 s");
     }
 
     pub(crate) fn follower(&mut self) -> NodeId {
         let leader = self.leader();
-        ids().into_iter().find(|&id| id != leader && !self.dead.contains(&id)).expect("a living follower")
+        ids().into_iter().find(|&id| id != leader && !self.dead.contains(&id)).expect("a follower is alive")
     }
 
     pub(crate) fn kill(&mut self, victim: NodeId) {
@@ -399,14 +397,14 @@ impl Cluster {
         }
     }
 
-    /// Nobody hears from it and it hears from nobody, and no member is told.
+    /// Partitions a member from all peers without reporting a disconnect.
     pub(crate) fn isolate(&mut self, id: NodeId) {
         self.silent.extend(ids().into_iter().flat_map(|peer| [(id, peer), (peer, id)]));
     }
 
     pub(crate) fn set_alarm(&mut self, id: NodeId, after: Duration) {
         let rings = self.now + after;
-        self.members.get_mut(&id).expect("a member").replica.machine_mut().rings = rings;
+        self.members.get_mut(&id).expect("member exists").replica.machine_mut().rings = rings;
     }
 
     pub(crate) fn write(&mut self, id: NodeId, item: impl Into<Bytes>) -> RequestToken {

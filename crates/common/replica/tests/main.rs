@@ -1,4 +1,4 @@
-//! A replica among its kind: three members over Raft, a disk that syncs at once, and a network that the test holds in its hands.
+//! Replica tests on a three-member Raft cluster with instant disks and a test-controlled network.
 
 mod batching;
 mod harness;
@@ -39,7 +39,7 @@ fn a_write_without_a_leader_waits_for_one() {
 fn a_leader_that_was_paused_for_too_long_hears_the_others_before_it_proposes() {
     let mut cluster = Cluster::new(&Options::default());
     let leader = cluster.leader();
-    // The process stood still; the first that it hears is a client.
+    // The first event after the pause is a client request.
     cluster.now = cluster.now + Duration::from_secs(5);
     let entries = cluster.members[&leader].log.len();
     let token = cluster.write(leader, "late");
@@ -72,7 +72,7 @@ fn clocks_are_looked_at_when_the_driver_says_that_it_is_time() {
     cluster.set_alarm(leader, Duration::ZERO);
     let ringing = cluster.members[&leader].replica.machine().rings;
     cluster.write(leader, "in time");
-    assert_eq!(cluster.members[&leader].replica.machine().rings, ringing, "more may have come with that write");
+    assert_eq!(cluster.members[&leader].replica.machine().rings, ringing, "timer must wait for requests that arrived with the write");
     assert!(cluster.members[&leader].replica.deadline() <= cluster.now);
     cluster.tell(leader, Event::Timeout);
     assert_eq!(cluster.members[&leader].replica.machine().rings, Instant::NEVER);
@@ -96,7 +96,7 @@ fn a_leader_that_was_paused_for_too_long_lets_nothing_run_out_before_it_has_hear
         let led = cluster.leader() == leader;
         cluster.advance(Duration::from_secs(2));
         let rung = cluster.items(follower).iter().any(|item| item == "ring");
-        assert_eq!(rung, led, "after {first}: the clock is the leader's, and over with its term");
+        assert_eq!(rung, led, "after {first}: the timer fires only if the leader keeps its term");
     }
 }
 
@@ -107,14 +107,14 @@ fn clients_of_a_leader_that_stood_still_can_call_again_before_anything_runs_out(
         let leader = cluster.leader();
         cluster.advance(Duration::from_millis(500));
         cluster.set_alarm(leader, Duration::from_secs(1));
-        // All stood still, and so did whoever would have called.
+        // Pause all members and their clients.
         cluster.now = cluster.now + Duration::from_secs(5);
         cluster.advance(Duration::from_millis(900));
         assert_eq!(cluster.leader(), leader);
         assert_ne!(
             cluster.members[&leader].replica.machine().rings,
             Instant::NEVER,
-            "the others were heard, clients were not yet"
+            "timer fired before clients could renew"
         );
         if calls {
             cluster.set_alarm(leader, Duration::from_secs(10));
@@ -127,7 +127,7 @@ fn clients_of_a_leader_that_stood_still_can_call_again_before_anything_runs_out(
 
 #[test]
 fn what_time_has_brought_about_waits_for_the_log_but_not_for_another_leader() {
-    // While leadership is being handed over, the log takes nothing.
+    // The log accepts no proposals during a leadership transfer.
     for arrives in [true, false] {
         let mut cluster = Cluster::new(&Options::default());
         let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -136,15 +136,15 @@ fn what_time_has_brought_about_waits_for_the_log_but_not_for_another_leader() {
         cluster.set_alarm(leader, Duration::ZERO);
         cluster.tell(leader, Event::Timeout);
         let asked = cluster.write(leader, "asked");
-        assert_eq!(cluster.members[&leader].replica.machine().rings, Instant::NEVER, "it is on its way");
+        assert_eq!(cluster.members[&leader].replica.machine().rings, Instant::NEVER, "timer request should be queued");
         if !arrives {
             cluster.mail.clear();
         }
         cluster.advance(Duration::from_secs(3));
         assert_eq!(cluster.leader(), if arrives { follower } else { leader });
-        assert!(is_applied(cluster.answer(leader, asked)), "what a client wants goes to whoever leads");
+        assert!(is_applied(cluster.answer(leader, asked)), "client write must reach the current leader");
         let rung = cluster.items(follower).iter().any(|item| item == "ring");
-        assert_eq!(rung, !arrives, "what time has brought about does not");
+        assert_eq!(rung, !arrives, "timer request must not reach a new leader");
     }
 }
 
@@ -159,7 +159,7 @@ fn what_was_forwarded_to_a_leader_that_died_is_refused_with_the_next_ones_first_
     cluster.leader();
     cluster.advance(Duration::from_millis(50));
     assert_eq!(cluster.answer(follower, lost), Some(&Answer::Refused(Refusal::LeaderChanged)));
-    assert!(cluster.now < Instant::ZERO + Duration::from_secs(5), "long before its own deadline");
+    assert!(cluster.now < Instant::ZERO + Duration::from_secs(5), "rejected well before the request deadline");
     cluster.advance(Duration::from_secs(20));
     assert_eq!(cluster.items(follower), [""; 0]);
 }
@@ -170,7 +170,7 @@ fn a_leader_that_hands_over_gives_back_what_it_has_not_proposed() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let third = ids().into_iter().find(|&id| id != leader && id != follower).expect("three members");
     cluster.advance(Duration::from_millis(500));
-    // One is on its way for so long that another leads when it arrives; the next comes while the leader takes nothing any more.
+    // One write is delayed until after the leader change. The other arrives during the transfer, when proposals are blocked.
     let late = cluster.write(follower, "late");
     let letters: Vec<_> = cluster.mail.drain(..).collect();
     cluster.tell(leader, Event::TransferLeadership { token: RequestToken(1000), to: Some(third) });
@@ -178,13 +178,13 @@ fn a_leader_that_hands_over_gives_back_what_it_has_not_proposed() {
     cluster.advance(Duration::from_millis(100));
     assert_eq!(cluster.leader(), third);
     assert!(is_applied(cluster.answer(follower, early)), "{:?}", cluster.answer(follower, early));
-    assert_eq!(cluster.answer(follower, late), None, "its client waits a moment");
+    assert_eq!(cluster.answer(follower, late), None, "still within the grace period");
     cluster.mail.extend(letters);
     cluster.advance(Duration::from_millis(100));
     assert!(is_applied(cluster.answer(follower, late)), "{:?}", cluster.answer(follower, late));
     cluster.advance(Duration::from_secs(20));
-    assert_eq!(cluster.items(follower), ["early", "late"], "each once");
-    // Go's members forward to whom they take for the leader whatever comes to them.
+    assert_eq!(cluster.items(follower), ["early", "late"], "each write is applied once");
+    // Go members forward every proposal they receive to their presumed leader.
     let message = Message { term: 0, body: Body::Propose { proposals: vec![(EntryKind::Command, vec![7; 17].into())] } };
     for times in [1, 0] {
         cluster.step(leader, Input::Receive { from: follower, message: message.clone() });
@@ -210,7 +210,7 @@ fn what_was_forwarded_and_survived_its_leader_is_answered() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let third = ids().into_iter().find(|&id| id != leader && id != follower).expect("three members");
-    // The entry reaches everybody, but the follower never learns from this leader that it is committed.
+    // The entry reaches all members, but this leader's commit notification never reaches the follower.
     let token = cluster.write(follower, "kept");
     while let Some((from, to, message)) = cluster.mail.pop_front() {
         let tells_commit = matches!(&message.body, raft::Body::Append { entries, .. } if entries.is_empty());
@@ -296,8 +296,8 @@ fn snapshots_are_taken_in_pieces_and_free_the_log_but_for_what_is_kept() {
     }
     for id in ids() {
         let member = &cluster.members[&id];
-        assert!(member.chunks.len() >= 9, "one piece an item: {}", member.chunks.len());
-        assert_eq!(member.cut, 7, "ten entries, less the three that are kept");
+        assert!(member.chunks.len() >= 9, "expected one chunk per item, got {}", member.chunks.len());
+        assert_eq!(member.cut, 7, "10 entries minus 3 retained");
     }
 }
 
@@ -315,17 +315,17 @@ fn a_member_that_was_sent_a_snapshot_goes_on_from_the_log_however_long_it_took()
     write(&mut cluster, 0..25);
     cluster.silent.clear();
     cluster.advance(Duration::from_millis(500));
-    let leaving = std::mem::take(&mut cluster.members.get_mut(&leader).expect("a member").leaving);
-    let [(to, message)] = &leaving[..] else { panic!("one snapshot: {leaving:?}") };
-    let Body::InstallSnapshot { snapshot } = &message.body else { panic!("a snapshot: {message:?}") };
+    let leaving = std::mem::take(&mut cluster.members.get_mut(&leader).expect("member exists").leaving);
+    let [(to, message)] = &leaving[..] else { panic!("expected one snapshot: {leaving:?}") };
+    let Body::InstallSnapshot { snapshot } = &message.body else { panic!("expected a snapshot: {message:?}") };
     let (snapshot, message) = (snapshot.clone(), message.clone());
     assert_eq!(*to, behind);
 
-    // Cuts fall due while it travels, of what the consensus remembers and of what is on the disk alike.
+    // Compactions of both the in-memory and the on-disk log become due while the snapshot is in flight.
     let held = snapshot.position.index;
     write(&mut cluster, 25..75);
     assert_eq!(cluster.members[&leader].cut, held);
-    // The entry of the leader's term is the first.
+    // Index 1 is the leader's no-op entry.
     let items = cluster.items(leader)[..held as usize - 1].to_vec();
     let machine = List { items, applied: snapshot.position, ..List::default() };
     cluster.step(behind, Input::SnapshotArrived { from: leader, message });
@@ -337,7 +337,7 @@ fn a_member_that_was_sent_a_snapshot_goes_on_from_the_log_however_long_it_took()
 
     cluster.advance(Duration::from_secs(30));
     write(&mut cluster, 75..85);
-    assert!(cluster.members[&leader].cut > held + 50, "what was held back goes later: {}", cluster.members[&leader].cut);
+    assert!(cluster.members[&leader].cut > held + 50, "deferred compaction did not run: {}", cluster.members[&leader].cut);
 }
 
 #[test]
@@ -350,10 +350,10 @@ fn an_entry_that_cannot_be_understood_stops_the_member_rather_than_being_skipped
     let mut stopped = 0;
     for id in ids() {
         let member = &cluster.members[&id];
-        // Whoever the leader could still tell of the commit stops as it does; without a quorum the last one never learns of it.
+        // Members that learn of the commit stop like the leader. The last one may never learn of it, because quorum is lost.
         match member.stopped.as_deref() {
-            Some(why) => assert!(why.contains("it is poison"), "{why}"),
-            None => assert_eq!(member.replica.status().applied.index, 1, "{id} went past it"),
+            Some(why) => assert!(why.contains("poisoned entry"), "{why}"),
+            None => assert_eq!(member.replica.status().applied.index, 1, "{id} skipped the entry"),
         }
         stopped += usize::from(member.stopped.is_some());
     }
@@ -376,7 +376,7 @@ fn only_a_leader_hands_leadership_over_and_says_how_it_ended() {
 
 #[test]
 fn whoever_asks_for_a_transfer_is_answered_however_it_ends() {
-    // The target was told to stand, and then nobody hears from anybody: there may never be a leader to name.
+    // All members are partitioned when the target is to campaign, so a leader may never emerge.
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.advance(Duration::from_millis(500));
@@ -414,21 +414,21 @@ fn a_command_that_takes_long_costs_no_leader_and_keeps_no_reader_waiting() {
     assert!(is_applied(cluster.answer(leader, before)));
     let mut turns = 1;
     while !is_applied(cluster.answer(leader, long)) {
-        // Each part takes a while on all members.
+        // Each step takes 100 ms on every member.
         cluster.now = cluster.now + Duration::from_millis(100);
         for id in ids() {
-            assert_eq!(cluster.members[&id].replica.deadline(), Instant::ZERO, "there is more to do");
+            assert_eq!(cluster.members[&id].replica.deadline(), Instant::ZERO, "work should be pending");
             cluster.tell(id, Event::Timeout);
         }
         cluster.deliver();
         turns += 1;
-        assert_eq!(cluster.members[&leader].replica.status().role, Role::Leader, "after {turns} turns");
+        assert_eq!(cluster.members[&leader].replica.status().role, Role::Leader, "after {turns} iterations");
         let here = RequestToken(1000 + turns);
         cluster.tell(leader, Event::LocalQuery(here, Look::Items));
         let seen = if turns < PARTS as u64 { 1 } else { 3 };
         assert!(
             matches!(cluster.answer(leader, here), Some(Answer::Read(_, items)) if items.len() == seen),
-            "after {turns} turns"
+            "after {turns} iterations"
         );
     }
     assert_eq!(turns, PARTS as u64);
@@ -446,7 +446,7 @@ fn what_a_snapshot_of_a_later_leader_decided_is_not_waited_for() {
     let message = Message { term: 9, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     cluster.step(follower, Input::SnapshotArrived { from: leader, message });
     assert_eq!(cluster.answer(follower, token), None);
-    // It may be in the snapshot or lost with its leader; the entries that could tell will never be applied here.
+    // The write is either in the snapshot or lost. This member will never apply the entries that would show which.
     let machine = List { applied: snapshot.position, ..List::default() };
     cluster.tell(follower, Event::Installed { snapshot, machine: Box::new(machine) });
     assert_eq!(cluster.answer(follower, token), Some(&Answer::Refused(Refusal::LeaderChanged)));

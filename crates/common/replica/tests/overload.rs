@@ -1,4 +1,4 @@
-//! A leader under backpressure, with the test in place of its protocol.
+//! A leader under backpressure. The tests stand in for the protocol half.
 
 use crate::harness::{List, Plain, ids};
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use std::time::Duration;
 const LOG_FULL: ProtocolState =
     ProtocolState { accepts_from: None, epoch: 1, committed: Position::ZERO, serving: true, is_sure: true };
 
-/// Member 1. Its log is full at first.
+/// Member 1, whose log is initially full.
 struct Leader {
     replica: Replica<List, Plain>,
     now: Instant,

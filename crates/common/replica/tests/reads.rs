@@ -1,4 +1,4 @@
-//! Reads of much: how many are answered at a time, what waits, and what is refused.
+//! Large reads: the per-iteration budget, queueing and rejection.
 
 use crate::harness::{Cluster, List, Look, PARTS, ids};
 use bytes::Bytes;
@@ -7,11 +7,11 @@ use raft::{Body, Message};
 use replica::{Answer, Event, Options, Refusal, RequestToken};
 use std::time::Duration;
 
-/// An answer of a list that holds one item of this size is so large that only so many are given in a turn.
+/// Item size at which `RESPONSES_PER_ITERATION` responses exhaust an iteration's budget.
 const ITEM_BYTES: usize = 1 << 20;
 const ANSWERS_PER_TURN: usize = 4;
 
-/// A cluster that has agreed on one large item, and a member that does not lead it.
+/// Returns a cluster that has committed one large item, and one of its followers.
 fn cluster(options: &Options) -> (Cluster, NodeId) {
     let mut cluster = Cluster::new(options);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -29,18 +29,18 @@ fn looks(count: u64) -> Event<List, Bytes, Look> {
     Event::Queries(tokens(count).map(|token| (token, Look::Items)).collect())
 }
 
-/// The refusals and the sizes of the answers that were given, in order of tokens.
+/// The item count or rejection of each completed read, in token order.
 fn given(cluster: &Cluster, id: NodeId) -> Vec<(RequestToken, Result<usize, Refusal>)> {
     let answers = cluster.members[&id].answers.range(RequestToken(1000)..);
     let told = answers.map(|(&token, answer)| match answer {
         Answer::Read(_, items) => (token, Ok(items.len())),
         Answer::Refused(refusal) => (token, Err(*refusal)),
-        other => panic!("no answer to a read: {other:?}"),
+        other => panic!("unexpected response to a read: {other:?}"),
     });
     told.collect()
 }
 
-/// Asks, and lets the quorum confirm, without a timer's help.
+/// Submits `count` reads and completes the quorum check without firing timers.
 fn ask(cluster: &mut Cluster, id: NodeId, count: u64) {
     cluster.tell(id, looks(count));
     cluster.deliver();
@@ -53,9 +53,9 @@ fn a_confirmed_round_is_answered_a_portion_at_a_time_and_in_order() {
     for answered in [ANSWERS_PER_TURN, 2 * ANSWERS_PER_TURN, 10] {
         let given = given(&cluster, follower);
         assert_eq!(given.len(), answered);
-        assert!(given.iter().map(|&(token, _)| token).eq(tokens(answered as u64)), "the first come first: {given:?}");
+        assert!(given.iter().map(|&(token, _)| token).eq(tokens(answered as u64)), "responses out of order: {given:?}");
         let again = cluster.members[&follower].replica.deadline() == Instant::ZERO;
-        assert_eq!(again, answered < 10, "comes back at once for as long as it owes");
+        assert_eq!(again, answered < 10, "deadline is immediate while reads are pending");
         cluster.tell(follower, Event::Timeout);
     }
     assert!(given(&cluster, follower).iter().all(|(_, items)| *items == Ok(1)));
@@ -68,7 +68,7 @@ fn all_that_happens_at_one_instant_shares_a_portion() {
         cluster.tell(follower, Event::LocalQuery(token, Look::Items));
     }
     assert_eq!(given(&cluster, follower).len(), ANSWERS_PER_TURN);
-    // Whatever comes first goes on with it.
+    // Any event at a later instant resumes the queued reads.
     cluster.now = cluster.now + Duration::from_millis(1);
     cluster.tell(follower, Event::LocalQuery(RequestToken(1006), Look::Items));
     assert_eq!(given(&cluster, follower).len(), 7);
@@ -92,7 +92,7 @@ fn a_leader_that_answers_much_still_leads() {
     let (mut cluster, _) = cluster(&Options::default());
     let leader = cluster.leader();
     ask(&mut cluster, leader, 200);
-    // Each turn takes its time; what peers send is heard between them.
+    // Each iteration takes 100 ms. Peer messages are handled in between.
     let mut turns = 1;
     while cluster.members[&leader].replica.deadline() == Instant::ZERO {
         cluster.now = cluster.now + Duration::from_millis(100);
@@ -113,14 +113,14 @@ fn an_answer_that_takes_long_is_made_in_parts_and_short_ones_pass_it() {
     let (mut cluster, follower) = cluster(&Options::default());
     cluster.tell(follower, Event::LocalQuery(RequestToken(2000), Look::Slowly));
     cluster.tell(follower, Event::LocalQuery(RequestToken(2001), Look::Slowly));
-    // The second question brought the first answer a part.
+    // The second query has already advanced the first by one step.
     for turn in 2..=2 * PARTS as u64 {
-        assert_eq!(cluster.members[&follower].replica.deadline(), Instant::ZERO, "there is more to do");
+        assert_eq!(cluster.members[&follower].replica.deadline(), Instant::ZERO, "work should be pending");
         cluster.now = cluster.now + Duration::from_millis(1);
         cluster.tell(follower, Event::LocalQuery(RequestToken(3000 + turn), Look::Items));
         assert!(cluster.answer(follower, RequestToken(3000 + turn)).is_some());
         let done = [2000, 2001].map(|token| cluster.answer(follower, RequestToken(token)).is_some());
-        assert_eq!(done, [turn >= PARTS as u64, turn == 2 * PARTS as u64], "one after the other, after {turn} turns");
+        assert_eq!(done, [turn >= PARTS as u64, turn == 2 * PARTS as u64], "reads must complete sequentially (iteration {turn})");
     }
 }
 
@@ -148,7 +148,7 @@ fn what_was_confirmed_is_answered_by_who_leads_no_more() {
     cluster.step(leader, Input::Timeout);
     cluster.tell(leader, Event::Timeout);
     assert_ne!(cluster.members[&leader].replica.status().role, Role::Leader);
-    assert!(given(&cluster, leader).iter().map(|&(_, items)| items).eq([Ok(1); 6]), "it held true when it was confirmed");
+    assert!(given(&cluster, leader).iter().map(|&(_, items)| items).eq([Ok(1); 6]), "confirmed reads remain valid");
 }
 
 #[test]
@@ -180,14 +180,14 @@ fn a_turn_that_comes_too_late_is_no_answer() {
 fn who_holds_too_many_answers_gives_short_ones_only() {
     let (mut cluster, follower) = cluster(&Options::default());
     ask(&mut cluster, follower, 6);
-    cluster.members.get_mut(&follower).expect("a member").replica.shed_queries(true);
+    cluster.members.get_mut(&follower).expect("member exists").replica.shed_queries(true);
     cluster.tell(follower, Event::Timeout);
     cluster.tell(follower, Event::LocalQuery(RequestToken(2000), Look::Items));
     cluster.tell(follower, Event::LocalQuery(RequestToken(2001), Look::Alive));
     let refused = Err(Refusal::TooManyRequests);
     let later: Vec<_> = given(&cluster, follower).into_iter().skip(ANSWERS_PER_TURN).map(|(_, items)| items).collect();
     assert_eq!(later, [refused, refused, refused, Ok(0)]);
-    cluster.members.get_mut(&follower).expect("a member").replica.shed_queries(false);
+    cluster.members.get_mut(&follower).expect("member exists").replica.shed_queries(false);
     cluster.tell(follower, Event::LocalQuery(RequestToken(3000), Look::Items));
     assert_eq!(given(&cluster, follower).last(), Some(&(RequestToken(3000), Ok(1))));
 }
@@ -202,7 +202,7 @@ fn long_questions_wait_in_bounded_memory() {
     cluster.tell(follower, questions(1000));
     assert_eq!(given(&cluster, follower), [(RequestToken(1002), Err(Refusal::TooManyRequests))]);
     cluster.deliver();
-    // They were answered, and there is room again.
+    // The completed reads have released their memory.
     cluster.tell(follower, questions(2000));
     cluster.deliver();
     assert_eq!(given(&cluster, follower).iter().filter(|(_, items)| items.is_ok()).count(), 4);

@@ -1,4 +1,4 @@
-//! The protocol and the replica on a thread each: one goes on while the other is busy.
+//! The protocol and the replica run on separate threads, so one makes progress while the other is busy.
 
 use crate::harness::{Cluster, ids, is_applied};
 use consensus::{Input, Instant, LinkKind, Role};
@@ -38,13 +38,13 @@ fn what_a_replica_proposes_too_late_goes_to_the_next_leader_or_is_refused() {
             cluster.advance(missed);
         }
         let now = cluster.now;
-        assert_eq!(cluster.members[&old].replica.status().role, Role::Leader, "it believes so");
+        assert_eq!(cluster.members[&old].replica.status().role, Role::Leader, "replica's role should be stale");
         cluster.member(old).run_replica(now, Event::Requests(vec![(RequestToken(2000), "late".into())]));
         cluster.member(old).is_busy = false;
         cluster.run(old, VecDeque::new());
         cluster.advance(Duration::from_millis(500));
         assert_eq!(cluster.leader(), new);
-        assert_eq!(is_applied(Some(cluster.answer(old, RequestToken(2000)).expect("an answer"))), is_done);
+        assert_eq!(is_applied(Some(cluster.answer(old, RequestToken(2000)).expect("request completed"))), is_done);
         assert_eq!(cluster.items(new).len(), usize::from(is_done));
     }
 }
@@ -64,7 +64,7 @@ fn after_a_stall_clients_can_call_again_before_anything_runs_out() {
     cluster.advance(Duration::from_millis(500));
     assert_eq!(cluster.items(leader), ["ring"]);
     let stalled = cluster.members[&leader].replica.machine().stalled;
-    assert!((2900..=3500).contains(&stalled.as_millis()), "the machine is told of {stalled:?}");
+    assert!((2900..=3500).contains(&stalled.as_millis()), "reported stall: {stalled:?}");
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_follower_whose_replica_hangs_says_so_until_it_applies_again() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.advance(Duration::from_secs(1));
     cluster.member(follower).is_busy = true;
-    // Time in which nothing waits does not count.
+    // Time without pending entries does not count.
     cluster.advance(Duration::from_secs(30));
     cluster.write(leader, "waits");
     cluster.advance(Duration::from_secs(19));
@@ -138,7 +138,7 @@ fn a_follower_that_reads_no_peers_any_more_still_looks_at_its_replica() {
         cluster.advance(Duration::from_millis(200));
     }
     assert!(cluster.members[&follower].protocol.is_full());
-    // Its election timer alone fires so rarely that each gap would count as a pause.
+    // The election timer alone fires so rarely that each gap would count as a pause.
     cluster.silent.extend(cluster.members.keys().map(|&other| (other, follower)));
     cluster.advance(Duration::from_secs(25));
     assert_eq!(cluster.members[&follower].nothing_applied, [20]);
