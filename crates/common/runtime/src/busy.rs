@@ -1,4 +1,4 @@
-//! Logs startup steps that take long. No request is answered during them, and the operator needs to know why.
+//! Logs slow startup steps, so that the operator knows why the server is not serving requests yet.
 
 use std::fmt::Display;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -6,23 +6,23 @@ use std::thread::Builder;
 use std::time::{Duration, Instant};
 use tracing::info;
 
-/// So long nobody wonders.
+/// Duration after which a step is logged as slow.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How often it is said again.
+/// Interval between subsequent progress messages.
 const AGAIN: Duration = Duration::from_secs(30);
 
-/// Does `work`, for which this thread is needed; `what` it is stands in the log if it takes long.
+/// Runs `work` on the current thread, and logs `description` if it is slow.
 pub fn busy<T>(what: impl Display, work: impl FnOnce() -> T) -> T {
     let (what, began) = (what.to_string(), Instant::now());
     let begun = what.clone();
-    let result = telling(PATIENCE, move || info!("still {begun}: this server serves nobody until that is done"), work);
+    let result = telling(PATIENCE, move || info!("still {begun}; the server cannot serve requests until this completes"), work);
     if began.elapsed() > PATIENCE {
-        info!("done with {what} after {:.1} s", began.elapsed().as_secs_f64());
+        info!("finished {what} in {:.1} s", began.elapsed().as_secs_f64());
     }
     result
 }
 
-/// Does `work`, and `tell`s each time that it has taken so long.
+/// Runs `work`. Until it completes, calls `report` after `delay` and then periodically.
 fn telling<T>(patience: Duration, tell: impl Fn() + Send + 'static, work: impl FnOnce() -> T) -> T {
     let (done, waiting) = channel::<()>();
     let watch = move || {
@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn work_that_takes_long_is_told_of_while_it_goes_on() {
         let (tell, told) = channel();
-        let tell = move || tell.send("busy").expect("somebody listens");
+        let tell = move || tell.send("busy").expect("receiver is alive");
         let word = telling(Duration::from_millis(1), tell, || told.recv());
         assert_eq!(word, Ok("busy"));
     }

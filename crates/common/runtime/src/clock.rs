@@ -1,11 +1,11 @@
-//! The clock and randomness, for code that must not get them from the system directly.
+//! Time and randomness sources, for code that must not access the system directly.
 
 use consensus::{Instant, WallTime};
 use journal::Event;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// This process's monotonic clock. Copies show the same time.
+/// A monotonic clock. Copies share the same origin.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: std::time::Instant,
@@ -18,19 +18,19 @@ impl Default for Clock {
 }
 
 impl Clock {
-    /// A clock that begins now.
+    /// Creates a clock that starts at zero.
     pub fn new() -> Clock {
         Clock { start: std::time::Instant::now() }
     }
 
-    /// The time that it shows.
+    /// The current monotonic time.
     pub fn now(self) -> Instant {
         let nanos = self.start.elapsed().as_nanos();
-        // Five hundred years of nanoseconds fit.
+        // A `u64` holds over 500 years of nanoseconds.
         Instant::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX - 1))
     }
 
-    /// The moment `at` as tokio's timers want it; `None` if it never comes.
+    /// Converts `at` to a tokio deadline. Returns `None` for [`Instant::NEVER`] or on overflow.
     pub fn timer(self, at: Instant) -> Option<tokio::time::Instant> {
         if at == Instant::NEVER {
             return None;
@@ -39,20 +39,20 @@ impl Clock {
     }
 }
 
-/// Wall-clock time. A clock before 1970 shows 1970.
+/// Wall-clock time, clamped to the Unix epoch.
 pub fn wall() -> WallTime {
     WallTime(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
-/// A moment since 1970 as people read it: `2026-12-18T16:49:07.123Z`.
+/// Formats a Unix time as RFC 3339, such as `2026-12-18T16:49:07.123Z`.
 pub fn moment(since_1970: Duration) -> String {
     let millis = i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX);
     jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX).to_string()
 }
 
-/// A number that nobody could have foreseen, never 0: for seeds, and for telling processes apart.
+/// Returns a random nonzero number, for seeds and for distinguishing processes.
 ///
-/// The standard library seeds its hash maps from the operating system; that is all the randomness needed here.
+/// Uses the standard library's OS-seeded hasher, which is random enough for both.
 pub fn unforeseen() -> u64 {
     RandomState::new().build_hasher().finish().max(1)
 }
@@ -61,27 +61,28 @@ pub fn unforeseen() -> u64 {
 #[derive(Debug)]
 pub struct ClockJumpDetector {
     clock: Clock,
-    /// By how much the wall clock is ahead of this process's own, in nanoseconds.
+    /// Wall-clock time minus monotonic time.
     ahead: i128,
 }
 
-/// A clock that is a little off is corrected little by little. This is not little.
+/// Minimum offset change that counts as a jump rather than a gradual adjustment.
 const JUMP: i128 = 500_000_000;
 
 impl ClockJumpDetector {
-    /// Compares the wall clock with `clock` from now on.
+    /// Records the current offset between the wall clock and `clock` as the baseline.
     pub fn new(clock: Clock) -> ClockJumpDetector {
         ClockJumpDetector { clock, ahead: ahead(clock.now(), wall()) }
     }
 
-    /// Returns an event and its sentence if the wall clock has jumped since the last look. `now` and `wall` were read one after the other.
+    /// Returns an event and its message if the wall clock has jumped since the last check. `now` and `wall` must be read back to
+    /// back.
     pub fn look(&mut self, now: Instant, wall: WallTime) -> Option<(Event, String)> {
         let found = ahead(now, wall);
         if (found - self.ahead).abs() < JUMP {
             self.ahead = found;
             return None;
         }
-        // The process may have stood still between the two.
+        // Sample again: the process may have been paused between the two reads.
         let (before, wall, after) = (self.clock.now(), self::wall(), self.clock.now());
         let jump = ahead(before, wall) - self.ahead;
         if jump.abs() < JUMP || after.since(before) > Duration::from_millis(50) {
@@ -90,7 +91,7 @@ impl ClockJumpDetector {
         self.ahead += jump;
         let (way, millis) = (if jump > 0 { "forward" } else { "back" }, jump.unsigned_abs() / 1_000_000);
         let event = Event::ClockJumped { forward: jump > 0, by_ms: u64::try_from(millis).unwrap_or(u64::MAX) };
-        Some((event, format!("its clock jumped {way} by {}.{:03} s", millis / 1_000, millis % 1_000)))
+        Some((event, format!("detected that the system clock jumped {way} by {}.{:03} s", millis / 1_000, millis % 1_000)))
     }
 }
 
@@ -114,11 +115,11 @@ mod tests {
         let clock = Clock::new();
         let mut watch = ClockJumpDetector::new(clock);
         assert_eq!(watch.look(clock.now(), wall()), None);
-        // It was stopped between reading the one clock and the other.
+        // Simulate a pause between the two clock reads.
         assert_eq!(watch.look(clock.now(), WallTime(wall().0 + Duration::from_secs(9))), None);
         // Simulate that the system clock was set back since the last check.
         watch.ahead += 3_600 * 1_000_000_000;
-        let (event, _) = watch.look(clock.now(), wall()).expect("a jump");
+        let (event, _) = watch.look(clock.now(), wall()).expect("jump is detected");
         assert!(matches!(event, Event::ClockJumped { forward: false, by_ms: 3_599_900..3_600_100 }), "{event:?}");
         assert_eq!(watch.look(clock.now(), wall()), None, "once");
     }

@@ -1,15 +1,15 @@
-//! Cuts links between members, so that `quorate dev` can show how they react.
+//! Simulated network partitions between members, for `quorate dev`.
 //!
-//! A cut is a network that loses everything, in both directions: nothing arrives, nothing is refused, and no connection ends. Members connect
-//! to each other. Each holds back what goes over the connections that it has opened, and the other end does the same with its own.
+//! A cut link is a black hole in both directions: no data arrives, and no connection is refused or closed. Members dial each
+//! other, and each one stalls the traffic on its own outbound connections.
 //!
 //! ```text
-//!   quorate dev ── "cut 127.0.0.1:2480" ──▶ standard input of the member ──▶ its connections to that address are held
-//!                  "heal 127.0.0.1:2480" ─▶                                  they go on, and those that were given up are closed
+//!   quorate dev ── "cut 127.0.0.1:2480" ──▶ member's stdin ──▶ connections to that address stall
+//!                  "heal 127.0.0.1:2480" ─▶                    they resume, and abandoned ones are closed
 //! ```
 //!
-//! That is possible only in a process that has the variable [`CUT`] and a pipe as its standard input: the parent process decides
-//! that. In any other process no link can be cut, and this module costs one check of an empty value.
+//! Enabled only if the parent process sets [`CUT_ENV_VAR`] and connects a pipe to stdin. Otherwise links cannot be cut, and the
+//! only overhead is one `Option` check.
 
 use consensus::SmallMap;
 use std::any::Any;
@@ -25,30 +25,31 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-/// The variable that lets a member take orders for its links. It names the addresses that are cut from the beginning, with spaces between.
+/// Environment variable that enables link commands. Its value is a space-separated list of addresses that are cut at startup.
 pub const CUT: &str = "QUORATE_DEV_CUT";
 
 static WAYS: LazyLock<Option<CutSwitches>> = LazyLock::new(CutSwitches::of_this_process);
 
-/// The way to this address, if it may be cut.
+/// Returns the switch for the link to an address, or `None` if simulated partitions are disabled.
 pub fn way(to: SocketAddr) -> Option<CutSwitch> {
     WAYS.as_ref().map(|ways| ways.to(to))
 }
 
-/// Returns once the way to this address is not cut.
+/// Waits until the link to an address is not cut.
 pub async fn passable(to: SocketAddr) {
     if let Some(way) = way(to) {
         way.healed().await;
     }
 }
 
-/// The same connection, for those who need a socket and say little over it: if its way may be cut, another task passes on what it carries.
+/// Relays the connection through a task if simulated partitions are enabled. For low-traffic callers that need a plain
+/// `TcpStream`.
 pub fn relayed(socket: TcpStream) -> io::Result<TcpStream> {
     let Some(way) = way(socket.peer_addr()?) else { return Ok(socket) };
     let mut far = way.hold(socket);
     let (near, mut inner) = UnixStream::pair()?;
     tokio::spawn(async move { copy_bidirectional(&mut inner, &mut far).await });
-    // Both kinds of sockets are read and written with the same system calls.
+    // Unix and TCP sockets use the same read and write system calls.
     TcpStream::from_std(std::os::fd::OwnedFd::from(near.into_std()?).into())
 }
 
@@ -80,14 +81,14 @@ impl CutSwitches {
         let (what, address) = order.split_once(' ').unwrap_or_default();
         match (what, address.parse()) {
             ("cut", Ok(address)) => {
-                info!(%address, "`quorate dev` cuts the link to another member");
+                info!(%address, "link to peer cut by `quorate dev`");
                 self.to(address).cut();
             }
             ("heal", Ok(address)) => {
-                info!(%address, "`quorate dev` heals the link to another member");
+                info!(%address, "link to peer healed by `quorate dev`");
                 self.to(address).heal();
             }
-            _ => warn!(order, "that is no order for a link: \"cut ADDRESS\" and \"heal ADDRESS\" are"),
+            _ => warn!(order, "invalid link command: expected \"cut ADDRESS\" or \"heal ADDRESS\""),
         }
     }
 }
@@ -99,7 +100,7 @@ pub struct CutSwitch(Arc<OneLinkCutState>);
 #[derive(Debug)]
 struct OneLinkCutState {
     is_cut: watch::Sender<bool>,
-    /// Connections that this side gave up while the way was cut: the other side does not hear of it before it is healed.
+    /// Connections dropped during the partition. They stay open until it heals, so that the peer does not see them close.
     given_up: Mutex<Vec<Box<dyn Any + Send>>>,
 }
 
@@ -110,7 +111,7 @@ impl Default for OneLinkCutState {
 }
 
 impl CutSwitch {
-    /// A connection over this way.
+    /// Wraps a connection so that this switch controls it.
     pub fn hold<S>(&self, socket: S) -> CuttableStream<S>
     where
         S: Send + 'static,
@@ -119,13 +120,13 @@ impl CutSwitch {
         CuttableStream { socket: Some(socket), reads: gate(), writes: gate() }
     }
 
-    /// Returns once it is not cut.
+    /// Waits until the link is not cut.
     pub async fn healed(&self) {
-        // The sender lives as long as this.
+        // Cannot fail: `self` keeps the sender alive.
         let _ = self.0.is_cut.subscribe().wait_for(|is_cut| !is_cut).await;
     }
 
-    /// Whether it is cut now.
+    /// Whether the link is currently cut.
     pub fn is_cut(&self) -> bool {
         *self.0.is_cut.borrow()
     }
@@ -140,7 +141,7 @@ impl CutSwitch {
         drop(given_up);
     }
 
-    /// Closes a connection, as far as the other side can hear of it.
+    /// Closes a connection. If the link is cut, the close is deferred until it heals.
     pub fn close(&self, socket: impl Any + Send) {
         let mut given_up = self.given_up();
         if self.is_cut() {
@@ -156,7 +157,7 @@ impl CutSwitch {
 /// A connection that passes no data while its link is cut.
 #[derive(Debug)]
 pub struct CuttableStream<S: Send + 'static> {
-    /// There until it is dropped.
+    /// `None` only during drop.
     socket: Option<S>,
     reads: CuttableDirection,
     writes: CuttableDirection,
@@ -165,7 +166,7 @@ pub struct CuttableStream<S: Send + 'static> {
 /// One direction of a connection.
 struct CuttableDirection {
     way: CutSwitch,
-    /// While it waits for the way to be healed.
+    /// Set while waiting for the link to heal.
     healing: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
@@ -232,7 +233,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
     use tokio::time::timeout;
 
-    /// Long enough for what is there to arrive.
+    /// Time to wait before concluding that an operation is blocked.
     const MOMENT: Duration = Duration::from_millis(30);
 
     #[tokio::test]
@@ -240,16 +241,16 @@ mod tests {
         let way = CutSwitch::default();
         let (near, mut far) = duplex(64);
         let mut near = way.hold(near);
-        near.write_all(b"a").await.expect("it stands");
+        near.write_all(b"a").await.expect("write before cut");
         way.cut();
-        far.write_all(b"b").await.expect("it stands");
+        far.write_all(b"b").await.expect("write from peer");
         assert!(timeout(MOMENT, near.read_u8()).await.is_err() && timeout(MOMENT, near.write_u8(b'c')).await.is_err());
-        assert!(timeout(MOMENT, way.healed()).await.is_err(), "nobody connects over it either");
+        assert!(timeout(MOMENT, way.healed()).await.is_err(), "new connections must block too");
         way.heal();
-        assert_eq!(near.read_u8().await.expect("it stands"), b'b');
-        near.write_u8(b'd').await.expect("it stands");
+        assert_eq!(near.read_u8().await.expect("read after heal"), b'b');
+        near.write_u8(b'd').await.expect("write after heal");
         let mut heard = [0; 2];
-        far.read_exact(&mut heard).await.expect("it stands");
+        far.read_exact(&mut heard).await.expect("read on peer");
         assert_eq!(&heard, b"ad");
     }
 
@@ -259,7 +260,7 @@ mod tests {
         let (near, mut far) = duplex(64);
         let mut near = way.hold(near);
         way.cut();
-        near.shutdown().await.expect("nobody waits for the network");
+        near.shutdown().await.expect("shutdown succeeds during a partition");
         drop(near);
         assert!(timeout(MOMENT, far.read_u8()).await.is_err());
         way.heal();
@@ -269,7 +270,7 @@ mod tests {
     #[test]
     fn an_order_names_what_and_whom() {
         let ways = CutSwitches::default();
-        let address: SocketAddr = "127.0.0.1:2480".parse().expect("an address");
+        let address: SocketAddr = "127.0.0.1:2480".parse().expect("valid address");
         for (order, is_cut) in [("cut 127.0.0.1:2480", true), ("heal m1", true), ("", true), ("heal 127.0.0.1:2480", false)] {
             ways.obey(order);
             assert_eq!(ways.to(address).is_cut(), is_cut, "{order}");
@@ -278,6 +279,6 @@ mod tests {
 
     #[test]
     fn a_process_that_was_not_given_a_pipe_has_no_way_to_cut_anything() {
-        assert!(way("127.0.0.1:2480".parse().expect("an address")).is_none());
+        assert!(way("127.0.0.1:2480".parse().expect("valid address")).is_none());
     }
 }

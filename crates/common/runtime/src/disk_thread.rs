@@ -1,4 +1,4 @@
-//! The disk threads, and the group commit of each server's log: all pending writes go out together, with one sync.
+//! Disk threads, and group commit for the log: all pending writes are batched under one fsync.
 
 use consensus::Persist;
 use std::io;
@@ -6,17 +6,17 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{Builder, JoinHandle};
 use storage::{LogSchedule, LogStep};
 
-/// A thread that carries out commands in order. It ends, after what it was told to do, when all senders are gone.
+/// A thread that executes commands in order. Once all senders are dropped, it drains its queue and exits.
 pub struct DiskThread<Command> {
-    /// To the thread.
+    /// The thread's command queue.
     pub commands: Sender<Command>,
-    /// To wait for its end.
+    /// The thread's join handle.
     pub handle: JoinHandle<()>,
 }
 
 impl<Command: Send + 'static> DiskThread<Command> {
-    /// Starts a thread. `failed` is called if it ends before its time, with the error, or with `None` if it panicked: the server would
-    /// wait for the disk in vain.
+    /// Spawns the thread. Calls `on_failure` with the error if `work` fails, or with `None` if it panics, so that the server does
+    /// not wait for the disk forever.
     pub fn start<E>(
         name: String,
         failed: impl Fn(Option<E>) + Send + 'static,
@@ -44,24 +44,24 @@ impl<F: Fn()> Drop for PanicGuard<F> {
     }
 }
 
-/// A log, together with the other work of its thread.
+/// The operations of a log's disk thread.
 pub trait LogWriter {
     /// A command for the thread.
     type Command;
     /// An error that stops the thread.
     type Fault;
 
-    /// What a command wants written, or the command, if it is another one.
+    /// Extracts the records from a write command. Returns any other command as `Err`.
     fn writes(command: Self::Command) -> Result<Vec<Persist>, Self::Command>;
-    /// Writes these, syncs once, and says that they are durable.
+    /// Writes the batch, syncs once, and reports it as durable.
     fn persist(&mut self, batch: &[Persist]) -> Result<(), Self::Fault>;
-    /// Carries out another command.
+    /// Executes a command other than a write.
     fn carry_out(&mut self, command: Self::Command) -> Result<(), Self::Fault>;
-    /// Removes a file that nobody needs any more, if there is one. Returns whether there are others.
+    /// Removes one obsolete file, if any. Returns whether more remain.
     fn remove_one(&mut self) -> Result<bool, Self::Fault>;
 }
 
-/// Writes a log until all senders of commands are gone.
+/// Runs the log writer until all command senders are dropped.
 pub fn write_log<W: LogWriter>(writer: &mut W, commands: &Receiver<W::Command>) -> Result<(), W::Fault> {
     let mut schedule = LogSchedule::default();
     loop {
@@ -72,7 +72,7 @@ pub fn write_log<W: LogWriter>(writer: &mut W, commands: &Receiver<W::Command>) 
     }
 }
 
-/// Takes one step. False if there is nothing to do until the next command.
+/// Runs one step. Returns false if the writer is idle until the next command.
 pub fn step<W: LogWriter>(
     writer: &mut W,
     schedule: &mut LogSchedule<W::Command>,
@@ -95,13 +95,13 @@ mod tests {
     #[test]
     fn an_error_and_a_panic_are_told_and_an_end_is_not() {
         static TOLD: Mutex<Vec<Option<u32>>> = Mutex::new(Vec::new());
-        let failed = |error| TOLD.lock().expect("nobody panics while holding it").push(error);
+        let failed = |error| TOLD.lock().expect("lock is not poisoned").push(error);
         for end in [Ok(()), Err(7)] {
-            let thread = DiskThread::<()>::start("test".to_owned(), failed, move |_| end).expect("a thread");
-            thread.handle.join().expect("it ended");
+            let thread = DiskThread::<()>::start("test".to_owned(), failed, move |_| end).expect("spawn thread");
+            thread.handle.join().expect("join thread");
         }
-        let thread = DiskThread::<()>::start("test".to_owned(), failed, |_| panic!("as it should")).expect("a thread");
+        let thread = DiskThread::<()>::start("test".to_owned(), failed, |_| panic!("intentional panic")).expect("spawn thread");
         assert!(thread.handle.join().is_err());
-        assert_eq!(*TOLD.lock().expect("nobody panics while holding it"), [Some(7), None]);
+        assert_eq!(*TOLD.lock().expect("lock is not poisoned"), [Some(7), None]);
     }
 }

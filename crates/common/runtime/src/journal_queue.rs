@@ -1,7 +1,7 @@
-//! The queue of notes for the journal, which the thread for slow writes maintains.
+//! Queues journal entries for the background disk thread.
 //!
 //! ```text
-//!   decided ──▶ RepeatCounter: many similar notes lately? ──▶ JournalLimiter: is there room? ──▶ JournalWriter: writes, syncs later
+//!   event ──▶ RepeatCounter: throttles repeats ──▶ JournalLimiter: bounds the backlog ──▶ JournalWriter: writes, syncs later
 //! ```
 
 use crate::clock::moment;
@@ -15,58 +15,58 @@ use storage::{Disk, Fault};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
 
-/// So many notes wait for the journal. What is decided while a disk hangs longer than that stands in the log only.
+/// Maximum number of pending entries. If the disk stalls, further events appear only in the server log.
 const NOTES_MAX: usize = 1024;
-/// So often the same is written down before it is only written now and then …
+/// Number of repeats of a message that are recorded before throttling starts.
 const REPEATS: u32 = 16;
-/// … until it has not been said for so long.
+/// Quiet period after which a message's repeat count resets.
 const CALM: Duration = Duration::from_secs(600);
-/// So many kinds of sentences are remembered.
+/// Maximum number of distinct messages tracked.
 const KINDS_MAX: usize = 512;
 /// The delay between writing and syncing the journal. A member that has just lost its leader needs the disk for its vote.
 const UNSYNCED: Duration = Duration::from_secs(2);
 
-/// Limits the number of pending notes and tracks recent repeats.
+/// Limits the number of pending entries and throttles repeats.
 pub struct BacklogAndRepeatLimiter {
     room: Arc<Semaphore>,
     repeats: Mutex<RepeatCounter>,
 }
 
-/// A line for the journal. It takes its room until it is written.
+/// A pending journal line. Holds a backlog permit until it is written.
 pub struct JournalNote {
     time: String,
     text: String,
-    /// Each file of the journal begins with it.
+    /// Whether the line is repeated at the start of each journal file.
     is_heading: bool,
     _room: OwnedSemaphorePermit,
 }
 
 impl BacklogAndRepeatLimiter {
-    /// No notes.
-    #[expect(clippy::new_without_default, reason = "there is one for each server")]
+    /// Creates a limiter with an empty backlog.
+    #[expect(clippy::new_without_default, reason = "constructed once per server")]
     pub fn new() -> BacklogAndRepeatLimiter {
         BacklogAndRepeatLimiter { room: Arc::new(Semaphore::new(NOTES_MAX)), repeats: Mutex::default() }
     }
 
-    /// What of `text` is worth a line. A member that looks for a majority all night says the same thousands of times, and the journal is to
-    /// tell in the morning how that began.
+    /// Returns the text to record, or `None` if it is throttled. A member without a quorum repeats a message thousands of times
+    /// overnight, which would otherwise rotate the start of the outage out of the journal.
     pub fn worth(&self, event: &Event, text: &str) -> Option<String> {
         self.repeats.lock().unwrap_or_else(PoisonError::into_inner).worth(event, text, Instant::now())
     }
 
-    /// A note of `text`, decided at `wall`, if there is room.
+    /// Creates an entry with timestamp `wall`. Returns `None` if the backlog is full.
     pub fn note(&self, wall: Duration, text: impl FnOnce() -> String) -> Option<JournalNote> {
         let room = self.room.clone().try_acquire_owned().ok()?;
         Some(JournalNote { time: moment(wall), text: text(), is_heading: false, _room: room })
     }
 
-    /// The same for what each file of the journal is to begin with: whose it is.
+    /// Like [`Self::entry`], for the header line that identifies the member in each journal file.
     pub fn heading(&self, wall: Duration, text: impl FnOnce() -> String) -> Option<JournalNote> {
         self.note(wall, text).map(|note| JournalNote { is_heading: true, ..note })
     }
 }
 
-/// Counts the notes that differ only in their numbers.
+/// Counts repeats of messages, ignoring their digits.
 #[derive(Default)]
 struct RepeatCounter(HashMap<String, (u32, Instant)>);
 
@@ -83,13 +83,13 @@ impl RepeatCounter {
         (*times, *last) = (times.saturating_add(1), now);
         match *times {
             ..=REPEATS => Some(text.to_owned()),
-            times if times.is_power_of_two() => Some(format!("{text} (said {times} times by now)")),
+            times if times.is_power_of_two() => Some(format!("{text} (seen {times} times so far)")),
             _ => None,
         }
     }
 }
 
-/// The lines of the journal in `folder`, for an operator who has no access to the folder. `tail` reads it. Waits if the disk hangs.
+/// Reads the journal in `dir` with `tail`, for operators without file system access. Does not complete while the disk is stalled.
 pub async fn read<F>(folder: &Path, tail: F) -> Result<String, String>
 where
     F: FnOnce(&Disk, usize) -> Result<Vec<JournalLine>, Fault> + Send + 'static,
@@ -99,24 +99,24 @@ where
     match lines {
         Ok(Ok(lines)) => Ok(lines.iter().map(JournalLine::to_string).collect()),
         Ok(Err(fault)) => Err(format!("{fault}\n")),
-        Err(_) => Err("this member ends\n".to_owned()),
+        Err(_) => Err("member is shutting down\n".to_owned()),
     }
 }
 
 /// Writes the journal. The writing thread owns it.
 pub struct JournalWriter {
     journal: Journal,
-    /// Since when something is not synced.
+    /// Time of the oldest unsynced write.
     unsynced: Option<Instant>,
 }
 
 impl JournalWriter {
-    /// Keeps `journal`.
+    /// Wraps an open journal.
     pub fn new(journal: Journal) -> JournalWriter {
         JournalWriter { journal, unsynced: None }
     }
 
-    /// Writes a note. The journal is for people: that it cannot be written is no reason to stop.
+    /// Writes an entry. The journal is only diagnostic, so a write error is not fatal.
     pub fn write(&mut self, note: JournalNote) {
         let written = if note.is_heading {
             self.journal.begin(&note.time, &note.text)
@@ -125,16 +125,16 @@ impl JournalWriter {
         };
         match written {
             Ok(()) => self.unsynced = self.unsynced.or_else(|| Some(Instant::now())),
-            Err(fault) => warn!(%fault, "could not write to the journal"),
+            Err(fault) => warn!(%fault, "failed to write to the journal"),
         }
     }
 
-    /// The thread's next command; `None` when nobody can give one any more. Meanwhile what was written becomes durable.
+    /// Waits for the next command, syncing the journal when due. Returns `None` once all senders are dropped.
     pub fn next<Command>(&mut self, commands: &Receiver<Command>) -> Option<Command> {
         self.next_before(commands, None).ok()
     }
 
-    /// The same, unless a deadline comes first.
+    /// Like [`Self::next`], with an optional deadline.
     pub fn next_before<Command>(
         &mut self,
         commands: &Receiver<Command>,
@@ -156,7 +156,8 @@ impl JournalWriter {
         }
     }
 
-    /// Whatever else the thread did has failed, and the member is about to say why it stops. `note` is what a command wants written.
+    /// Keeps writing journal entries after the thread's other work has failed, so that the member can record why it is stopping.
+    /// `entry` extracts the journal entry from a command.
     pub fn write_last<Command>(&mut self, commands: &Receiver<Command>, note: impl Fn(Command) -> Option<JournalNote>) {
         while let Some(command) = self.next(commands) {
             note(command).into_iter().for_each(|note| self.write(note));
@@ -167,7 +168,7 @@ impl JournalWriter {
     fn sync(&mut self) {
         self.unsynced = None;
         if let Err(fault) = self.journal.sync() {
-            warn!(%fault, "the latest lines of the journal may not survive a power failure");
+            warn!(%fault, "failed to sync the journal; recent lines may be lost on power failure");
         }
     }
 }
@@ -189,26 +190,26 @@ mod tests {
             .filter_map(|n| said(&mut repeats, &format!("stood for pre-vote of term 3: no leader for {n} s"), 2 * n))
             .collect();
         assert_eq!(lines.len(), 16 + 10);
-        assert!(lines.last().is_some_and(|line| line.ends_with("(said 16384 times by now)")), "{lines:?}");
-        assert!(said(&mut repeats, "lost the pre-vote of term 3: 2 of 3 said no", 36_000).is_some(), "another sentence");
-        assert!(said(&mut repeats, "stood for pre-vote of term 4: no leader for 1 s", 40_000).is_some(), "after an hour");
+        assert!(lines.last().is_some_and(|line| line.ends_with("(seen 16384 times so far)")), "{lines:?}");
+        assert!(said(&mut repeats, "lost the pre-vote of term 3: 2 of 3 said no", 36_000).is_some(), "a different message must not be throttled");
+        assert!(said(&mut repeats, "stood for pre-vote of term 4: no leader for 1 s", 40_000).is_some(), "the count must reset after a quiet period");
     }
 
     #[test]
     fn what_was_written_survives_a_power_failure_a_moment_later() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let disk = Disk::lossy(folder.path());
-        disk.create_dir("").expect("a folder");
-        let mut keeper = JournalWriter::new(Journal::open(&disk).expect("a journal"));
+        disk.create_dir("").expect("create directory");
+        let mut keeper = JournalWriter::new(Journal::open(&disk).expect("open journal"));
         let notes = BacklogAndRepeatLimiter::new();
-        keeper.write(notes.note(Duration::ZERO, || "m1 led".to_owned()).expect("room"));
+        keeper.write(notes.note(Duration::ZERO, || "m1 led".to_owned()).expect("backlog has capacity"));
         let (commands, received) = channel();
         let (told, next) = std::thread::scope(|scope| {
             let next = scope.spawn(move || keeper.next::<u8>(&received));
             std::thread::sleep(UNSYNCED + Duration::from_secs(1));
             let told = std::fs::read_to_string(folder.path().join("journal")).unwrap_or_default();
-            commands.send(7).expect("the thread waits");
-            (told, next.join().expect("it does not panic"))
+            commands.send(7).expect("receiver is alive");
+            (told, next.join().expect("join thread"))
         });
         assert!(told.contains("m1 led"), "{told:?}");
         assert_eq!(next, Some(7));

@@ -1,4 +1,4 @@
-//! The result of probing a silent leader. It is for operators, who may not have that leader's own journal.
+//! The result of probing a silent leader, recorded for operators who lack that leader's journal.
 
 use journal::ProbeResult;
 use std::fmt;
@@ -7,15 +7,15 @@ use std::time::Duration;
 /// The result of probing a silent member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SilentLeaderDiagnosis {
-    /// It answers, after so long.
+    /// The process responded after this delay.
     Answers(Duration),
-    /// Its machine takes the connection, and nobody answers.
+    /// The host accepted the connection, but the process did not respond.
     StandsStill,
     /// The host accepts the connection. There is no way to check on that port whether the process responds.
     Accepts,
-    /// Nobody listens there.
+    /// The connection was refused.
     Gone,
-    /// No connection comes about.
+    /// The connection could not be established.
     Unreachable,
 }
 
@@ -33,11 +33,11 @@ impl From<SilentLeaderDiagnosis> for ProbeResult {
 impl fmt::Display for SilentLeaderDiagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SilentLeaderDiagnosis::Answers(after) => write!(f, "it answered again after {} ms", after.as_millis()),
-            SilentLeaderDiagnosis::StandsStill => f.write_str("its machine takes connections, and its process answers nothing"),
-            SilentLeaderDiagnosis::Accepts => f.write_str("its machine takes connections"),
-            SilentLeaderDiagnosis::Gone => f.write_str("no process listens there"),
-            SilentLeaderDiagnosis::Unreachable => f.write_str("no connection comes about"),
+            SilentLeaderDiagnosis::Answers(after) => write!(f, "responded after {} ms", after.as_millis()),
+            SilentLeaderDiagnosis::StandsStill => f.write_str("host accepts connections, but the process does not respond"),
+            SilentLeaderDiagnosis::Accepts => f.write_str("host accepts connections"),
+            SilentLeaderDiagnosis::Gone => f.write_str("connection refused"),
+            SilentLeaderDiagnosis::Unreachable => f.write_str("host unreachable"),
         }
     }
 }

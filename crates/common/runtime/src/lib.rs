@@ -1,6 +1,5 @@
-//! Code shared by the servers of both products: a clock, the disk's threads and the journal, log messages about slow work, tasks
-//! that must not panic, threads for clients and for the second loop, process resource usage, the page that shows a cluster, and
-//! links that can be cut for it.
+//! Runtime support shared by the etcd and ZooKeeper servers: clocks, disk threads, the journal queue, slow-startup logging, panic
+//! detection, client and event loop threads, process metrics, the status page, and simulated network partitions.
 
 #![forbid(unsafe_code)]
 

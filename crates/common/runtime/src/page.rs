@@ -1,6 +1,7 @@
-//! The page that shows a cluster in a browser.
+//! The cluster status page.
 //!
-//! `quorate dev` serves it with buttons. A running member serves it to look at, at [`PATH`], with what that member knows.
+//! `quorate dev` serves it with controls. Each member serves a read-only version at [`PATH`], showing its own view of the
+//! cluster.
 
 mod leader_history;
 mod view;
@@ -10,10 +11,10 @@ pub use view::{ClusterView, EventText, Link, LinkState, Member, Vote, wall_ms};
 
 use std::borrow::Cow;
 
-/// Where a running member serves the page.
+/// URL path of the status page on a member.
 pub const PATH: &str = "/quorate/";
 
-/// What each answer says of itself: nothing comes from elsewhere, and no other page shows this one inside its own.
+/// Security headers for every response. They forbid external resources and framing.
 pub const HEADERS: [(&str, &str); 4] = [
     (
         "content-security-policy",
@@ -25,11 +26,11 @@ pub const HEADERS: [(&str, &str); 4] = [
     ("cache-control", "no-store"),
 ];
 
-/// How soon a browser asks a running member again, in milliseconds.
+/// Interval at which the browser polls a member.
 const AGAIN_MS: u32 = 100;
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
-/// What the page consists of: names, kinds and contents.
+/// Static assets: name, content type and content.
 const FILES: [(&str, &str, &str); 8] = [
     ("", "text/html; charset=utf-8", include_str!("page/browser/index.html")),
     ("page.css", "text/css; charset=utf-8", include_str!("page/browser/page.css")),
@@ -41,24 +42,24 @@ const FILES: [(&str, &str, &str); 8] = [
     ("svg.js", JAVASCRIPT, include_str!("page/browser/svg.js")),
 ];
 
-/// A part of the page.
+/// A resource of the status page.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PageResource {
-    /// Its content type.
+    /// The `Content-Type` value.
     pub kind: &'static str,
-    /// What it says.
+    /// The response body.
     pub text: Cow<'static, str>,
 }
 
-/// The file of this name; the page itself has none.
+/// Looks up a static asset. The empty name selects the index page.
 pub fn file(name: &str) -> Option<PageResource> {
     let (_, kind, text) = FILES.iter().find(|(known, ..)| *known == name)?;
     Some(PageResource { kind, text: Cow::Borrowed(text) })
 }
 
-/// A running member's response for this path, if the path belongs to the page. `view` is called only for a request for events.
+/// Returns the resource at `path`, if it belongs to the status page. Calls `view` only for the event stream.
 ///
-/// A browser gets one event at a time and asks again: no connection of a port for monitors is taken for long.
+/// Each response carries one event, after which the browser reconnects, so it never ties up a connection on a monitoring port.
 pub async fn at(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<PageResource> {
     let name = path.strip_prefix(PATH)?;
     if name != "events" {
@@ -75,14 +76,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_browser_finds_every_file_that_the_page_names() {
-        let page = file("").expect("the page").text;
+        let page = file("").expect("index page exists").text;
         let scripts = FILES.iter().map(|(.., text)| *text).collect::<String>();
         for (name, ..) in FILES.iter().filter(|(name, ..)| !name.is_empty()) {
             assert!(page.contains(name) || scripts.contains(&format!("\"./{name}\"")), "{name}");
         }
         let event = at("/quorate/events", async || ClusterView { title: "m1".to_owned(), ..ClusterView::default() })
             .await
-            .expect("an event");
+            .expect("event stream exists");
         assert!(event.text.starts_with("retry: 100\ndata: {\"title\":\"m1\"") && event.text.ends_with("}\n\n"), "{event:?}");
         for other in ["/quorate/status", "/quorate", "/metrics", "/quorate/../etc/passwd"] {
             assert_eq!(at(other, async || ClusterView::default()).await, None, "{other}");

@@ -1,7 +1,7 @@
-//! Watches essential tasks. When one panics, the server stops, as it does when one of its loops or a disk thread panics.
+//! Monitors essential tasks. A panic in one stops the server, like a panic in an event loop or a disk thread.
 //!
-//! A runtime keeps a panic to the task. That is right for a connection, whose client comes again; but nobody comes again for one that was to live
-//! as long as the server.
+//! tokio confines a panic to its task. That suits a connection, whose client reconnects, but nothing restarts a task that must
+//! run for the server's lifetime.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,12 +14,12 @@ use tokio::sync::Notify;
 pub struct PanicWatch(Arc<Notify>);
 
 impl PanicWatch {
-    /// Wraps a task so that its panic is reported. A normal end is not an error.
+    /// Wraps a task so that its panic is reported. Normal completion is not an error.
     pub fn task<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
         WatchedFuture { task: Box::pin(task), panics: self.0.clone() }
     }
 
-    /// Returns when one of them has panicked.
+    /// Waits until a watched task panics.
     pub async fn panicked(&self) {
         self.0.notified().await;
     }
@@ -65,7 +65,7 @@ mod tests {
         let told = tokio::spawn(async move { told.panicked().await });
         tokio::task::yield_now().await;
         assert!(!told.is_finished());
-        assert!(tokio::spawn(panic_watch.task(async { panic!("as it should") })).await.is_err());
-        told.await.expect("it was told");
+        assert!(tokio::spawn(panic_watch.task(async { panic!("intentional panic") })).await.is_err());
+        told.await.expect("panic is reported");
     }
 }

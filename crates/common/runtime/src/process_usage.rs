@@ -4,13 +4,13 @@ use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::{read_dir, read_to_string};
 
-/// How many files this process has open.
+/// The number of open file descriptors.
 pub fn open_files() -> Option<u64> {
     let directory = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
     Some(read_dir(directory).ok()?.count() as u64)
 }
 
-/// How many files it may have open. `None`: any number.
+/// The soft limit on open files. `None` means unlimited.
 pub fn open_files_max() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
@@ -27,28 +27,29 @@ pub fn raise_open_files_max() -> Option<u64> {
     open_files_max()
 }
 
-/// Processor time and memory: of `/proc/self/stat`.
+/// CPU time and memory usage, from `/proc/self/stat`.
 #[derive(Debug)]
 pub struct ProcessUsage {
-    /// Processor time spent, in user and system mode.
+    /// User plus system CPU time.
     pub cpu_seconds: f64,
-    /// Memory mapped.
+    /// Virtual memory size.
     pub virtual_bytes: f64,
-    /// Memory in use.
+    /// Resident set size.
     pub resident_bytes: f64,
-    /// When the process started, in seconds since 1970.
+    /// Process start time, in Unix seconds.
     pub started: Option<f64>,
 }
 
 impl ProcessUsage {
-    /// What it has used so far.
+    /// Reads the current usage.
     pub fn read() -> Option<ProcessUsage> {
         let stat = read_to_string("/proc/self/stat").ok()?;
         let boot = read_to_string("/proc/stat").ok().and_then(|stat| boot_time(&stat));
         ProcessUsage::parse(&stat, boot)
     }
 
-    /// See proc(5): the second field is the program's name in brackets, which may hold anything, so fields are counted behind it.
+    /// See proc(5). The second field is the command name in parentheses and may contain any character, so fields are counted from
+    /// its end.
     fn parse(stat: &str, boot: Option<f64>) -> Option<ProcessUsage> {
         let (_, behind) = stat.rsplit_once(')')?;
         let fields: Vec<&str> = behind.split_ascii_whitespace().collect();
@@ -63,7 +64,7 @@ impl ProcessUsage {
     }
 }
 
-/// When the machine was started, since 1970.
+/// System boot time, in Unix seconds.
 fn boot_time(stat: &str) -> Option<f64> {
     stat.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
 }
@@ -75,7 +76,7 @@ mod tests {
     #[test]
     fn a_program_may_have_any_name() {
         let stat = "4711 (a) b (c) S 1 4711 4711 0 -1 4194304 2000 0 0 0 250 50 0 0 20 0 3 0 12345 104857600 2560 184467";
-        let stat = ProcessUsage::parse(stat, boot_time("cpu 1 2 3\nbtime 1000000\n")).expect("it is well-formed");
+        let stat = ProcessUsage::parse(stat, boot_time("cpu 1 2 3\nbtime 1000000\n")).expect("valid stat line");
         let second = clock_ticks_per_second() as f64;
         assert_eq!(stat.cpu_seconds, 300.0 / second);
         assert_eq!(stat.started, Some(1_000_000.0 + 12345.0 / second));
@@ -86,7 +87,7 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn this_process_can_be_read() {
-        let stat = ProcessUsage::read().expect("this is Linux");
+        let stat = ProcessUsage::read().expect("read /proc/self/stat");
         assert!(stat.resident_bytes > 0.0 && stat.virtual_bytes > stat.resident_bytes);
         assert!(stat.started.is_some_and(|at| at > 1.6e9), "{stat:?}");
     }

@@ -1,4 +1,4 @@
-//! Waits for the next turn of a protocol's loop, and gathers what is ready for it.
+//! Collects the inputs for each iteration of the protocol loop.
 
 use crate::task::gather;
 use crate::timer::LoopTimer;
@@ -6,18 +6,18 @@ use std::future::poll_fn;
 use std::task::Poll;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// The queues that a protocol's loop reads.
+/// The input queues of the protocol loop.
 pub struct ProtocolInputQueues<Peer, Disk, Replica> {
-    /// From the links to other members.
+    /// Messages from peers.
     pub peers: UnboundedReceiver<Peer>,
-    /// From the disk's threads.
+    /// Messages from the disk threads.
     pub disk: UnboundedReceiver<Disk>,
-    /// From the replica's loop.
+    /// Messages from the replica loop.
     pub replica: UnboundedReceiver<Replica>,
 }
 
-/// The inputs of one turn, in the order in which they are handled. The disk comes first: it releases what the protocol has withheld. Peers
-/// come before the replica: they may decide where its requests go.
+/// The inputs of one iteration, in processing order. Disk completions come first, because they release output that the protocol
+/// has withheld. Peer messages precede the replica's, because they may determine where its requests are routed.
 pub struct ProtocolInputBatch<Peer, Disk, Replica> {
     /// See [`ProtocolInputQueues::disk`].
     pub disk: Vec<Disk>,
@@ -25,7 +25,7 @@ pub struct ProtocolInputBatch<Peer, Disk, Replica> {
     pub peers: Vec<Peer>,
     /// See [`ProtocolInputQueues::replica`].
     pub replica: Vec<Replica>,
-    /// Whether the timer has rung.
+    /// Whether the timer has fired.
     pub timeout: bool,
 }
 
@@ -36,7 +36,7 @@ impl<Peer, Disk, Replica> Default for ProtocolInputBatch<Peer, Disk, Replica> {
 }
 
 impl<Peer, Disk, Replica> ProtocolInputQueues<Peer, Disk, Replica> {
-    /// Waits until anything is ready, and adds all that is to `batch`. Without `reads_peers` their messages stay in their queue.
+    /// Waits for any input, then adds everything that is ready to `batch`. Peer messages stay queued unless `reads_peers` is set.
     pub async fn fill(&mut self, batch: &mut ProtocolInputBatch<Peer, Disk, Replica>, timer: &mut LoopTimer, reads_peers: bool) {
         poll_fn(|cx| {
             let peers = reads_peers && gather(&mut self.peers, cx, &mut batch.peers);

@@ -1,4 +1,4 @@
-//! A thread with a runtime of its own.
+//! A thread with a dedicated tokio runtime.
 
 use std::future::Future;
 use std::io;
@@ -8,10 +8,10 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
-/// Makes a task on the thread where it is to run.
+/// Creates a task on the thread that will run it.
 pub type MakeLocalTask = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()>>> + Send>;
 
-/// A running thread. Dropping this ends all its tasks and waits for that, because they hold the server's files and ports.
+/// A running thread. Dropping it cancels its tasks and joins the thread, because the tasks hold the server's files and ports.
 pub(crate) struct RuntimeThread {
     pub(crate) runtime: Handle,
     /// The thread runs until the sender is dropped.
@@ -19,11 +19,11 @@ pub(crate) struct RuntimeThread {
 }
 
 impl RuntimeThread {
-    /// Starts the thread, and on it the task that `make` returns. Its blocking work gets at most `blocking_max` more threads.
+    /// Spawns the thread and runs the task that `make` returns on it. `blocking_max` limits the size of its blocking pool.
     pub(crate) fn start(name: String, blocking_max: usize, make: Option<MakeLocalTask>) -> io::Result<RuntimeThread> {
         let (running, stopped) = oneshot::channel::<()>();
         let (tell, told) = std::sync::mpsc::channel();
-        // The runtime is made and dropped there: neither may happen within another.
+        // Create and drop the runtime on the new thread: neither is allowed inside another runtime.
         let thread = std::thread::Builder::new().name(name).spawn(move || {
             let runtime = match Builder::new_current_thread().enable_all().max_blocking_threads(blocking_max).build() {
                 Ok(runtime) => runtime,

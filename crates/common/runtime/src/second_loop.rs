@@ -1,27 +1,29 @@
-//! A server has two loops, for the protocol and for the state machine. One runs on the server's own thread. This starts the other: in etcd
-//! the replica's, in ZooKeeper the protocol's.
+//! Spawns a server's second event loop.
+//!
+//! A server has one loop for the protocol and one for the state machine. One of them runs on its main thread. The second is the
+//! replica loop in etcd and the protocol loop in ZooKeeper.
 
 use crate::runtime_thread::{MakeLocalTask, RuntimeThread};
 use std::io;
 use std::num::NonZeroUsize;
 use tokio::task::AbortHandle;
 
-/// As on the server's own thread (tokio's default): each snapshot in transit holds one.
+/// Maximum number of blocking threads: tokio's default, as on the main thread. Each snapshot transfer occupies one.
 const BLOCKING_MAX: usize = 512;
 
-/// Whether a server with so many `threads` gives its protocol and its state machine a thread each.
+/// Whether the protocol and the state machine run on separate threads, given the server's thread count.
 pub fn loops_have_own_threads(threads: NonZeroUsize) -> bool {
     threads.get() > 1
 }
 
-/// A running loop. Dropping this ends it, with all tasks on its thread.
+/// A running loop. Dropping the handle stops the loop and, if it has a dedicated thread, all tasks on that thread.
 pub struct SpawnedLoopHandle {
     task: Option<AbortHandle>,
     _thread: Option<RuntimeThread>,
 }
 
 impl SpawnedLoopHandle {
-    /// A loop that is a task of the server's own thread.
+    /// Wraps a loop that runs as a task on the server's main thread.
     pub fn of_task(task: &tokio::task::JoinHandle<()>) -> SpawnedLoopHandle {
         SpawnedLoopHandle { task: Some(task.abort_handle()), _thread: None }
     }

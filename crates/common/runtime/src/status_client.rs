@@ -10,51 +10,50 @@ use serde::Deserialize;
 use std::time::Duration;
 use tls::{Connector, HttpConnector};
 
-/// How long a member may take to accept a connection.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A member's status report.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 pub struct MemberReport {
-    /// What it is called. etcd only.
+    /// Member name. etcd only.
     #[serde(default)]
     pub name: String,
-    /// Its id, in hex.
+    /// Member id, in hex.
     pub id: String,
-    /// Its process.
+    /// Process id.
     #[serde(default)]
     pub pid: u32,
     /// leader, follower, candidate, pre-candidate; ZooKeeper: leader, follower, observer, looking.
     pub role: String,
-    /// The term; ZooKeeper's epoch.
+    /// The Raft term or Zab epoch.
     pub term: u64,
-    /// The leader's id, in hex, if it knows of one.
+    /// The leader's id in hex, if known.
     pub leader: Option<String>,
-    /// Where it serves clients. ZooKeeper only.
+    /// Client address. ZooKeeper only.
     #[serde(default)]
     pub client: String,
-    /// The last entry of its log. etcd only.
+    /// Last log index. etcd only.
     #[serde(default)]
     pub log: u64,
-    /// The last entry known to be committed. etcd only.
+    /// Commit index. etcd only.
     #[serde(default)]
     pub commit: u64,
-    /// The last entry applied. etcd only.
+    /// Applied index. etcd only.
     #[serde(default)]
     pub applied: u64,
-    /// The round of its last election. ZooKeeper only.
+    /// Latest election round. ZooKeeper only.
     #[serde(default)]
     pub round: i64,
-    /// The last transaction applied, as "0x100000003". ZooKeeper only.
+    /// Last applied zxid, such as "0x100000003". ZooKeeper only.
     #[serde(default)]
     pub zxid: String,
-    /// The last transaction of its log. ZooKeeper only.
+    /// Last logged zxid. ZooKeeper only.
     #[serde(default)]
     pub logged: String,
-    /// The last one known to be committed. ZooKeeper only.
+    /// Last zxid known to be committed. ZooKeeper only.
     #[serde(default)]
     pub committed: String,
-    /// What stands between it and the others.
+    /// Links to peers.
     #[serde(default)]
     pub links: Vec<LinkReport>,
     /// The latest decisions, oldest first.
@@ -65,11 +64,11 @@ pub struct MemberReport {
 /// A member's report on its link to another member.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 pub struct LinkReport {
-    /// The other's id.
+    /// The peer's id.
     pub id: String,
-    /// What is known of it.
+    /// Last known state.
     pub state: LinkState,
-    /// Grows whenever something was heard over it.
+    /// Activity counter. Increases whenever a message is received.
     pub heard: u64,
 }
 
@@ -84,12 +83,12 @@ impl StatusClient {
         StatusClient { client: Client::builder(TokioExecutor::new()).build(HttpConnector::new(tls, PATIENCE)) }
     }
 
-    /// What the member at this client URL says, if it does so soon.
+    /// Fetches a member's status. Returns `None` on error or timeout.
     pub async fn ask(&self, client_url: &str, patience: Duration) -> Option<MemberReport> {
         serde_json::from_slice(&self.get(client_url, "/quorate/status", patience).await?).ok()
     }
 
-    /// What it has written into its journal. Members of earlier versions do not say it.
+    /// Fetches a member's journal. Earlier releases do not serve it.
     pub async fn journal(&self, client_url: &str, patience: Duration) -> Option<String> {
         String::from_utf8(self.get(client_url, "/quorate/journal", patience).await?.to_vec()).ok()
     }

@@ -1,23 +1,23 @@
-//! Tasks.
+//! Helpers for spawning tasks and draining queues.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinHandle;
 
-/// A loop takes at most so many messages of one queue in a turn.
+/// Maximum messages taken from one queue per loop iteration.
 const BATCH: usize = 1024;
 
-/// Takes what a queue has for this turn of a loop. True if there is anything.
+/// Moves ready messages from `queue` to `batch`. Returns whether there were any.
 pub fn gather<T>(queue: &mut UnboundedReceiver<T>, cx: &mut Context<'_>, batch: &mut Vec<T>) -> bool {
-    // A queue whose other ends are all gone is always ready, with nothing.
+    // A closed queue is always ready, with zero messages.
     matches!(queue.poll_recv_many(cx, batch, BATCH), Poll::Ready(count) if count > 0)
 }
 
 /// The boxed future of a task.
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// As `tokio::spawn`, which is compiled anew for each type of future. This is compiled once.
+/// Like `tokio::spawn`, but boxes the future to avoid monomorphizing for each future type.
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     spawn_boxed(Box::pin(task))
 }
@@ -26,7 +26,7 @@ fn spawn_boxed(task: Task) -> JoinHandle<()> {
     tokio::spawn(task)
 }
 
-/// The same for a task that stays on this thread.
+/// Like [`spawn`], for a task that stays on the current thread.
 pub fn spawn_local(task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
     spawn_boxed_local(Box::pin(task))
 }

@@ -1,13 +1,13 @@
-//! The threads that serve clients' connections.
+//! The threads that serve client connections.
 //!
-//! A connection stays on the thread that it was given, with all its calls, so no work is passed between these threads. A new connection goes
-//! to the one that has the fewest. A thread starts with its first connection.
+//! A connection and all its calls are pinned to one thread, so no work moves between threads. A new connection goes to the thread
+//! with the fewest connections. Threads are started on demand.
 //!
-//! | threads | who serves clients |
+//! | threads | clients are served by |
 //! |---|---|
-//! | 1 | the server's own thread |
-//! | 2 | the server's own thread and one more |
-//! | 3 and more | all but the server's own, which is left to one of its two loops (`second_loop`) |
+//! | 1 | the server's main thread |
+//! | 2 | the main thread and one more |
+//! | 3 or more | all but the main thread, which is reserved for an event loop (`second_loop`) |
 
 use crate::runtime_thread::RuntimeThread;
 use crate::task::Task;
@@ -17,33 +17,33 @@ use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tracing::warn;
 
-/// So many threads may encode large answers and read files for one of these.
+/// Maximum blocking threads per client thread, for encoding large responses and reading files.
 const BLOCKING_MAX: usize = 4;
 
-/// The default number of server threads: one for each core that it may use. With two cores it is one, too: the disk's threads and
-/// the kernel need the other, and a second thread costs more processor time for each request.
+/// The default number of server threads: one per available core. With two cores the default is one, because the disk threads and
+/// the kernel need the other core, and a second thread costs more CPU time per request.
 pub fn usual_count() -> NonZeroUsize {
     std::thread::available_parallelism().ok().filter(|cores| cores.get() > 2).unwrap_or(NonZeroUsize::MIN)
 }
 
-/// The threads. Dropping them ends their connections.
+/// The client thread pool. Dropping it closes the connections on its threads.
 pub struct ClientThreads {
     name: String,
-    /// How many may serve clients, the server's own among them if it does.
+    /// Maximum number of threads that serve clients, including the main thread if it does.
     most: usize,
     started: Mutex<Vec<ClientThread>>,
 }
 
 struct ClientThread {
     runtime: Handle,
-    /// Each of its connections holds a copy.
+    /// Counts connections: each one holds a clone.
     connections: Arc<()>,
-    /// `None`: it is the server's own.
+    /// `None` for the server's main thread.
     _thread: Option<RuntimeThread>,
 }
 
 impl ClientThreads {
-    /// For a server that has so many `threads` in all, called on its own.
+    /// Creates the pool for a server with `threads` threads in total. Must be called on the server's main thread.
     pub fn new(name: &str, threads: NonZeroUsize) -> ClientThreads {
         let servers_own = ClientThread { runtime: Handle::current(), connections: Arc::default(), _thread: None };
         let (most, started) = match threads.get() {
@@ -56,21 +56,21 @@ impl ClientThreads {
     /// Moves a connection to a thread, and serves it there.
     pub fn serve(&self, socket: TcpStream, serve: impl FnOnce(TcpStream) -> Task + Send + 'static) {
         let (runtime, counted) = self.choose();
-        // A socket is watched by the runtime in which it was made.
+        // A socket is registered with the runtime that created it, so re-register it on the target.
         let socket = socket.into_std();
         runtime.spawn(async move {
             match socket.and_then(TcpStream::from_std) {
                 Ok(socket) => serve(socket).await,
-                Err(error) => warn!(%error, "could not serve a client's connection"),
+                Err(error) => warn!(%error, "failed to register client connection"),
             }
             drop(counted);
         });
     }
 
-    /// Returns when each thread has read what lay in its sockets at the call.
+    /// Waits until every thread has read the data that was pending on its sockets at the time of the call.
     pub async fn catch_up(&self) {
         let look = |thread: &ClientThread| {
-            // A task that yields goes on after its runtime has asked for news; the second time, after those who had any.
+            // The first yield resumes after the runtime has polled for I/O, and the second after the woken tasks have run.
             let look: Task = Box::pin(async {
                 tokio::task::yield_now().await;
                 tokio::task::yield_now().await;
@@ -93,7 +93,7 @@ impl ClientThreads {
                     connections: Arc::default(),
                     _thread: Some(thread),
                 }),
-                Err(error) => warn!(%error, "could not start another thread for clients"),
+                Err(error) => warn!(%error, "failed to spawn client thread"),
             }
         }
         match started.iter().min_by_key(|thread| load(thread)) {
@@ -110,7 +110,7 @@ mod tests {
     use tokio::net::TcpListener;
     use tokio::sync::mpsc;
 
-    /// Opens connections that stay, and returns the names of the threads that serve them.
+    /// Opens `count` persistent connections, and returns the names of the threads that serve them.
     async fn served_by(threads: &ClientThreads, count: usize) -> (Vec<String>, Vec<TcpStream>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (tell, mut told) = mpsc::unbounded_channel();

@@ -7,21 +7,21 @@ use std::task::Context;
 use std::time::Duration;
 use tokio::time::{Sleep, sleep};
 
-/// Rings at a loop's next deadline. It belongs to the runtime in which it is made.
+/// Fires at a loop's next deadline. Bound to the runtime that creates it.
 pub struct LoopTimer {
     clock: Clock,
     sleep: Pin<Box<Sleep>>,
-    /// `None` once it has rung.
+    /// The deadline, or `None` once the timer has fired.
     at: Option<Instant>,
 }
 
 impl LoopTimer {
-    /// A timer that is not set.
+    /// Creates an unarmed timer.
     pub fn new(clock: Clock) -> LoopTimer {
         LoopTimer { clock, sleep: Box::pin(sleep(Duration::ZERO)), at: None }
     }
 
-    /// Sets it, unless it is set to that time already.
+    /// Arms the timer. Does nothing if the deadline is unchanged.
     pub fn set(&mut self, deadline: Instant) {
         if self.at.replace(deadline) != Some(deadline)
             && let Some(at) = self.clock.timer(deadline)
@@ -30,7 +30,8 @@ impl LoopTimer {
         }
     }
 
-    /// Whether it has rung. It rings once. A deadline of [`Instant::ZERO`] does not wait for the runtime's next millisecond.
+    /// Returns true, once, when the deadline has passed. [`Instant::ZERO`] fires immediately, without waiting for tokio's next
+    /// millisecond tick.
     pub fn has_rung(&mut self, cx: &mut Context<'_>) -> bool {
         let has_rung = match self.at {
             None | Some(Instant::NEVER) => false,

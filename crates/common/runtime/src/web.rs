@@ -1,4 +1,4 @@
-//! HTTP code shared by this binary's web pages. Each page has its own local address, and takes nothing from elsewhere.
+//! HTTP helpers for the built-in web pages. Each page has its own local address and loads no external resources.
 
 use crate::page::HEADERS;
 use bytes::Bytes;
@@ -16,19 +16,19 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
-/// So many connections are open at a time.
+/// Maximum number of concurrent connections.
 const CONNECTIONS_MAX: usize = 64;
-/// How long to wait before the next connection if one cannot be taken.
+/// Delay before retrying a failed `accept`.
 const PAUSE: Duration = Duration::from_millis(50);
-/// What a module is sent as.
+/// Content type of JavaScript modules.
 pub const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The body of an HTTP response.
 pub type Body = UnsyncBoxBody<Bytes, Infallible>;
 
-/// Answers requests.
+/// An HTTP request handler.
 pub trait HttpHandler: Send + Sync + 'static {
-    /// Answers one.
+    /// Handles one request.
     fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response<Body>> + Send;
 }
 
@@ -36,9 +36,9 @@ pub trait HttpHandler: Send + Sync + 'static {
 pub async fn accept(listener: TcpListener, page: Arc<impl HttpHandler>) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let place = places.clone().acquire_owned().await.expect("never closed");
+        let place = places.clone().acquire_owned().await.expect("semaphore is never closed");
         let Ok((socket, _)) = listener.accept().await else {
-            // Too many files are open, say.
+            // For example, the process is out of file descriptors.
             tokio::time::sleep(PAUSE).await;
             continue;
         };
@@ -53,12 +53,12 @@ pub async fn accept(listener: TcpListener, page: Arc<impl HttpHandler>) {
     }
 }
 
-/// Whether a request means the page at `port`. A stranger's page can make a browser come here under the stranger's name.
+/// Whether the `Host` header names the local page at `port`. Guards against DNS rebinding.
 pub fn is_addressed(port: u16, headers: &HeaderMap) -> bool {
     headers.get(HOST).and_then(|host| host.to_str().ok()).is_some_and(|host| is_here(port, host))
 }
 
-/// Whether a request comes from the page at `port`, or from a program, which has no origin.
+/// Whether a request is same-origin, or has no `Origin` header because the client is not a browser.
 pub fn is_own_origin(port: u16, headers: &HeaderMap) -> bool {
     let origin = headers.get(ORIGIN).map(|origin| origin.to_str().unwrap_or_default().trim_start_matches("http://"));
     origin.is_none_or(|origin| is_here(port, origin))
@@ -68,17 +68,17 @@ fn is_here(port: u16, host: &str) -> bool {
     ["127.0.0.1", "localhost"].iter().any(|own| format!("{own}:{port}") == host)
 }
 
-/// An answer in words.
+/// Builds a plain-text response.
 pub fn said(status: StatusCode, text: &str) -> Response<Body> {
     whole(status, "text/plain; charset=utf-8", text)
 }
 
-/// An answer that is a text of some kind.
+/// Builds a text response with the given content type.
 pub fn whole(status: StatusCode, kind: &'static str, text: &str) -> Response<Body> {
     answer(status, kind, Full::new(Bytes::copy_from_slice(text.as_bytes())).boxed_unsync())
 }
 
-/// An answer of any kind.
+/// Builds a response with the given content type and the security headers.
 pub fn answer(status: StatusCode, kind: &'static str, body: Body) -> Response<Body> {
     let mut answer = Response::new(body);
     *answer.status_mut() = status;

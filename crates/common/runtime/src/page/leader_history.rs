@@ -3,28 +3,28 @@
 use serde::Serialize;
 use std::collections::VecDeque;
 
-/// So much is kept for those who open the page later.
+/// How long history is retained, for viewers who open the page later.
 const KEPT_MS: u64 = 120_000;
 
 /// A period with one leader.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct LeaderPeriod {
-    /// Since when, in milliseconds since 1970.
+    /// Start time, in Unix milliseconds.
     pub from: u64,
-    /// `None`: until now.
+    /// End time, or `None` if the period is ongoing.
     pub to: Option<u64>,
-    /// Who led.
+    /// The leader's name.
     pub leader: String,
-    /// Its term or epoch.
+    /// The leader's term or epoch.
     pub era: u64,
 }
 
-/// The last leaders, with the gaps between.
+/// Recent leadership periods. Gaps are times without a leader.
 #[derive(Clone, Debug, Default)]
 pub struct LeaderHistory(VecDeque<LeaderPeriod>);
 
 impl LeaderHistory {
-    /// Now this one leads, in this term or epoch; or nobody.
+    /// Records the current leader and its term or epoch, or `None` if there is no leader.
     pub fn note(&mut self, now: u64, leader: Option<(&str, u64)>) {
         let last = self.0.back_mut().filter(|reign| reign.to.is_none());
         if last.as_ref().map(|reign| (reign.leader.as_str(), reign.era)) != leader {
@@ -38,7 +38,7 @@ impl LeaderHistory {
         }
     }
 
-    /// All that are kept, oldest first.
+    /// The retained periods, oldest first.
     pub fn all(&self) -> Vec<LeaderPeriod> {
         self.0.iter().cloned().collect()
     }

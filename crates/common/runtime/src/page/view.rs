@@ -4,64 +4,64 @@ use super::LeaderPeriod;
 use crate::clock::wall;
 use serde::{Deserialize, Serialize};
 
-/// A cluster, as it is seen from one place.
+/// The state of a cluster as seen by one observer.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct ClusterView {
-    /// From where.
+    /// Identifies the observer.
     pub title: String,
-    /// Milliseconds since 1970.
+    /// Current time, in Unix milliseconds.
     pub now: u64,
-    /// What the protocol calls a time with one leader.
+    /// The protocol's name for a leadership period: term or epoch.
     pub era: &'static str,
-    /// What two of a member's numbers are called.
+    /// Labels for the two values in [`Member::numbers`].
     pub numbers: [&'static str; 2],
-    /// Everybody.
+    /// All members.
     pub members: Vec<Member>,
-    /// What stands between them, as far as it is known.
+    /// The known links between members.
     pub links: Vec<Link>,
-    /// Who voted for whom in the last seconds.
+    /// Votes cast in the last few seconds.
     pub votes: Vec<Vote>,
-    /// What happened last, oldest first.
+    /// Recent events, oldest first.
     pub story: Vec<EventText>,
-    /// Who led in the last minutes.
+    /// Leadership periods of the last few minutes.
     pub reigns: Vec<LeaderPeriod>,
 }
 
 /// A member.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Member {
-    /// What it is called.
+    /// Display name.
     pub name: String,
-    /// What it is now, in a word.
+    /// Current role or state, as one word.
     pub role: String,
-    /// Where it serves clients, if that is known.
+    /// Client address, if known.
     pub client: String,
-    /// Its process, if that is known.
+    /// Process id, if known.
     pub pid: Option<u32>,
-    /// Whether it can be killed and paused from here.
+    /// Whether the page can kill and pause the member.
     pub ours: bool,
-    /// The term or epoch that it takes part in.
+    /// Current term or epoch.
     pub era: Option<u64>,
-    /// See [`ClusterView::numbers`]; empty: not known.
+    /// The values labeled by [`ClusterView::numbers`]. Empty if unknown.
     pub numbers: [String; 2],
-    /// Whom it follows.
+    /// The leader that the member follows.
     pub follows: Option<String>,
-    /// Why it is as it is.
+    /// The reason for the current state.
     pub why: Option<String>,
-    /// Seconds until it starts again.
+    /// Seconds until the member restarts.
     pub restart: Option<u64>,
-    /// It was removed from the cluster.
+    /// Whether the member was removed from the cluster.
     pub removed: bool,
 }
 
 /// The link between two members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Link {
-    /// Whom it joins.
+    /// The members at each end.
     pub between: [String; 2],
-    /// What is known of it.
+    /// Last known state.
     pub state: LinkState,
-    /// Grows whenever something was heard over it.
+    /// Activity counter. Increases whenever a message is received.
     pub heard: u64,
 }
 
@@ -69,53 +69,53 @@ pub struct Link {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LinkState {
-    /// There was no connection yet.
+    /// Never connected.
     New,
-    /// A connection stands.
+    /// Connected.
     Up,
     /// The connection was lost. The other process may still run.
     Lost,
     /// The other address refuses connections.
     Refused,
-    /// It was cut here.
+    /// Cut by a simulated partition.
     Cut,
 }
 
 /// A member's vote for or against a candidate.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Vote {
-    /// When, in milliseconds since 1970.
+    /// Time of the vote, in Unix milliseconds.
     pub at: u64,
-    /// Who was asked.
+    /// The voter.
     pub from: String,
-    /// Who stands.
+    /// The candidate.
     pub to: String,
-    /// What it said.
+    /// Whether the vote was granted.
     pub yes: bool,
 }
 
 impl Vote {
-    /// So long it is shown.
+    /// How long a vote is displayed.
     const SHOWN_MS: u64 = 5_000;
 
-    /// Whether it is still to be shown.
+    /// Whether the vote is recent enough to display.
     pub fn is_fresh(&self, now: u64) -> bool {
         self.at + Vote::SHOWN_MS > now
     }
 }
 
-/// Something that happened, in plain words.
+/// An event, formatted for display.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct EventText {
-    /// When, in milliseconds since 1970.
+    /// Time of the event, in Unix milliseconds.
     pub at: u64,
-    /// What.
+    /// The message.
     pub text: String,
     /// Whether the page dims the event.
     pub routine: bool,
 }
 
-/// Now, in milliseconds since 1970.
+/// The current time, in Unix milliseconds.
 pub fn wall_ms() -> u64 {
     u64::try_from(wall().0.as_millis()).unwrap_or(u64::MAX)
 }
