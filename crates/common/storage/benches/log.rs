@@ -1,5 +1,5 @@
-//! What it costs to make entries durable: on a disk in memory, which shows the log's own work, and on a real one, which shows the
-//! sync that a batch shares.
+//! Measures the cost of persisting entries. The in-memory disk isolates the WAL's own overhead; the real disk shows how batching
+//! amortizes the fsync.
 
 #[path = "../tests/memory/mod.rs"]
 mod memory;
@@ -13,10 +13,10 @@ use storage::{Disk, Identity, Log, LogOptions};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Bytes of an entry: a put of 256 bytes.
+/// Entry size of a 256-byte put.
 const ENTRY_BYTES: usize = 300;
 
-/// A log that grows; it begins anew before it fills the machine.
+/// Appends to a log. The benchmark replaces the writer before it exhausts memory.
 struct Writer {
     log: Log,
     last: u64,
@@ -25,9 +25,9 @@ struct Writer {
 
 impl Writer {
     fn new(disk: &Disk) -> Writer {
-        disk.create_dir("").expect("a folder");
+        disk.create_dir("").expect("create directory");
         let identity = Identity::of(1, NodeId(1));
-        let log = Log::create(disk, LogOptions::default(), identity, Position::ZERO, Promise::default()).expect("a log");
+        let log = Log::create(disk, LogOptions::default(), identity, Position::ZERO, Promise::default()).expect("create log");
         Writer { log, last: 0, data: Bytes::from(vec![7; ENTRY_BYTES]) }
     }
 
@@ -37,8 +37,8 @@ impl Writer {
         let after = Position::new(u64::from(self.last > 0), self.last);
         let entries = (self.last + 1..=self.last + count).map(entry).collect();
         let persist = Persist { ticket: Ticket(1), promise: None, append: Some(Append { after, entries }) };
-        self.log.write(&[persist]).expect("a sound disk");
-        self.log.sync().expect("a sound disk");
+        self.log.write(&[persist]).expect("write");
+        self.log.sync().expect("sync");
         self.last += count;
     }
 }
@@ -57,7 +57,7 @@ fn log(criterion: &mut Criterion) {
             });
         });
         group.bench_function(BenchmarkId::new("batch on disk", size), |bencher| {
-            let folder = tempfile::tempdir().expect("a folder");
+            let folder = tempfile::tempdir().expect("create temp dir");
             let mut writer = Writer::new(&Disk::real(folder.path()));
             bencher.iter(|| writer.write(size));
         });

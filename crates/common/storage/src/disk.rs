@@ -39,7 +39,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, io};
 
-/// A member's folder. Clones are the same folder.
+/// A shared handle to a member's directory.
 #[derive(Clone)]
 pub struct Disk(Arc<dyn FileSystem>);
 
@@ -50,17 +50,17 @@ pub type File = Box<dyn DiskFile>;
 pub type Lock = Box<dyn Send + Sync>;
 
 impl Disk {
-    /// The folder that `files` has.
+    /// Wraps a [`FileSystem`] implementation.
     pub fn new(files: impl FileSystem) -> Disk {
         Disk(Arc::new(files))
     }
 
-    /// The folder `root` of the operating system, which need not exist yet. Who may read what is made in it is left to the umask.
+    /// A disk backed by the OS directory `root`, which need not exist yet. The umask determines the permissions of new files.
     pub fn real(root: &Path) -> Disk {
         Disk::new(RealFiles::new(root))
     }
 
-    /// The same, for its owner alone.
+    /// Like [`Disk::real`], but new files and directories are accessible only to their owner.
     pub fn private(root: &Path) -> Disk {
         Disk::new(RealFiles::private(root))
     }
@@ -79,7 +79,7 @@ impl Disk {
         None
     }
 
-    /// The same as [`Disk::real`], but what was not synced is lost with this process.
+    /// Like [`Disk::real`], but unsynced changes are lost when the process exits.
     #[cfg(feature = "test-hooks")]
     pub fn lossy(root: &Path) -> Disk {
         Disk::new(lossy::LossyOverlay::new(root))
@@ -102,63 +102,65 @@ impl fmt::Debug for Disk {
 
 /// The operations of a [`Disk`].
 pub trait FileSystem: Send + Sync + 'static {
-    /// Opens a file that exists, for reading and writing.
+    /// Opens an existing file for reading and writing.
     fn open(&self, path: &str) -> io::Result<File>;
 
-    /// Creates a file that does not exist yet ([`io::ErrorKind::AlreadyExists`] otherwise), for reading and writing.
+    /// Creates a file for reading and writing. Fails with [`io::ErrorKind::AlreadyExists`] if it exists.
     fn create(&self, path: &str) -> io::Result<File>;
 
-    /// The names of everything in a folder, sorted. [`io::ErrorKind::NotFound`] if there is no such folder.
+    /// Returns the sorted names of a directory's entries. Fails with [`io::ErrorKind::NotFound`] if the directory does not exist.
     fn list(&self, folder: &str) -> io::Result<Vec<String>>;
 
-    /// Renames a file within its folder, in place of another of that name if there is one.
+    /// Renames a file within its directory, replacing `to` if it exists.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Gives a file that nobody writes any more a second name, which must be free; or makes a copy of it where a file can have only one.
-    /// What it holds is as durable as before.
+    /// Hard-links an immutable file, or copies it if hard links are unsupported. `to` must not exist. The contents remain as
+    /// durable as before.
     fn link(&self, from: &str, to: &str) -> io::Result<()> {
         copy(self, from, to)
     }
 
-    /// Removes a file. Who has it open may go on reading it.
+    /// Removes a file. Open handles remain readable.
     fn remove(&self, path: &str) -> io::Result<()>;
 
-    /// Creates a folder, and those above it; the member's own if `path` is `""`. Nothing happens to one that exists.
+    /// Creates a directory and any missing parents; `""` creates the root. Succeeds if the directory exists.
     fn create_dir(&self, path: &str) -> io::Result<()>;
 
-    /// Makes what was created, renamed and removed in a folder durable.
+    /// Makes all earlier creates, renames and removes in a directory durable.
     fn sync_dir(&self, folder: &str) -> io::Result<()>;
 
     /// Opens or creates a file and locks it exclusively, until the returned lock is dropped or the process ends. Fails with
     /// [`io::ErrorKind::WouldBlock`] if the file is locked already.
     fn lock(&self, path: &str) -> io::Result<Lock>;
 
-    /// The path as a person would look for it.
+    /// Formats `path` for user-facing messages.
     fn describe(&self, path: &str) -> String {
         path.to_owned()
     }
 
-    /// Another member's folder, by the path that [`FileSystem::describe`] gives. `None` where only this one can be reached.
+    /// Opens another directory, given a path returned by [`FileSystem::describe`]. Returns `None` if the implementation is
+    /// confined to its root.
     fn other(&self, _folder: &str) -> Option<Disk> {
         None
     }
 
-    /// What tells a folder from all others, by whatever path it was reached. [`io::ErrorKind::NotFound`] if there is no such folder.
+    /// Returns a unique, path-independent id of a directory. Fails with [`io::ErrorKind::NotFound`] if the directory does not
+    /// exist.
     fn inode(&self, folder: &str) -> io::Result<String> {
         Ok(self.describe(folder))
     }
 }
 
-/// A file. It closes when it is dropped, which syncs nothing.
-#[expect(clippy::len_without_is_empty, reason = "nobody asks whether a file is empty")]
+/// An open file. Dropping it closes the file without syncing.
+#[expect(clippy::len_without_is_empty, reason = "no caller needs `is_empty`")]
 pub trait DiskFile: Send + Sync + 'static {
-    /// Reads at most `buffer.len()` bytes from `offset` on; fewer only at the end of the file, where it returns 0.
+    /// Reads into `buffer` at `offset` and returns the byte count. Short reads occur only at EOF.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes all of `data` at `offset`, which may be at or behind the end of the file.
+    /// Writes all of `data` at `offset`, which may be at or past EOF.
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()>;
 
-    /// The same for bytes that lie in several places.
+    /// Like [`DiskFile::write_at`], but gathers the data from several buffers.
     fn write_vectored_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()> {
         match slices {
             [data] => self.write_at(offset, data),
@@ -169,30 +171,30 @@ pub trait DiskFile: Send + Sync + 'static {
     /// The file's length in bytes.
     fn len(&self) -> io::Result<u64>;
 
-    /// Makes what was written to the file durable (fdatasync).
+    /// Makes all earlier writes durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
 
-    /// The first bytes from `offset` on that may have been written. What is between `offset` and those reads as zeros, and so does all the rest of the
-    /// file if there are none. A disk that does not know its holes says that there are none.
+    /// Returns the first range at or after `offset` that may contain data. Skipped bytes read as zeros, as does the rest of the
+    /// file if the range is empty. The default implementation reports no holes.
     fn written(&self, offset: u64) -> io::Result<Range<u64>> {
         let length = self.len()?;
         Ok(offset.min(length)..length)
     }
 
-    /// Gives the space of these bytes back, which nobody reads before they are written again. The file's length stays. A disk without holes
-    /// writes zeros there.
+    /// Deallocates a byte range without changing the file length. The caller must not read the range until it is rewritten. The
+    /// default implementation writes zeros.
     fn punch(&self, bytes: Range<u64>) -> io::Result<()> {
         let length = bytes.end.min(self.len()?).saturating_sub(bytes.start);
         if length == 0 { Ok(()) } else { self.write_at(bytes.start, &vec![0; length as usize]) }
     }
 }
 
-/// A copy of a file, synced.
+/// Copies a file and syncs the copy.
 fn copy(disk: &(impl FileSystem + ?Sized), from: &str, to: &str) -> io::Result<()> {
     copy_bytes(&disk.open(from)?, &disk.create(to)?)
 }
 
-/// A copy of a file in another folder, synced.
+/// Copies a file to another disk and syncs the copy.
 pub(crate) fn copy_across(from: &Disk, to: &Disk, path: &str) -> io::Result<()> {
     copy_bytes(&from.open(path)?, &to.create(path)?)
 }
@@ -202,7 +204,7 @@ fn copy_bytes(from: &File, to: &File) -> io::Result<()> {
     to.sync()
 }
 
-/// Writes all bytes of one file into another.
+/// Copies the contents of `from` to `to` without syncing.
 pub fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
     let mut buffer = vec![0; 1 << 18];
     let mut offset = 0;
@@ -216,13 +218,12 @@ pub fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
     }
 }
 
-/// Turns an error of the disk into a fault that names its file.
+/// Returns a `map_err` adapter that adds the operation and path to an I/O error.
 pub fn fault(disk: &Disk, action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> Fault {
     move |source| Fault { action, path: disk.describe(path), source }
 }
 
-/// Puts a file with these bytes in place of the one named `name`, if there is one: durably, and as a whole or not at all. On the way there it is
-/// called `unfinished`.
+/// Atomically and durably creates or replaces the file `name`, via the temporary file `temp_name`.
 pub fn replace_file(disk: &Disk, unfinished: &str, name: &str, bytes: &[u8]) -> Result<(), Fault> {
     match disk.remove(unfinished) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {

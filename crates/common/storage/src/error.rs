@@ -1,25 +1,25 @@
-//! Failures of the disk.
+//! Disk errors.
 
 use std::fmt;
 use std::io;
 
-/// A failed disk operation. There is no recovery in place: the process reports it and stops.
+/// A failed disk operation. The error is fatal: the process reports it and stops.
 ///
-/// A failed sync in particular is never tried again. The kernel may have thrown away the very pages that it could not write, and
-/// would report success for the rest.
+/// In particular, a failed sync is never retried. The kernel may have dropped the dirty pages that it could not write, so a retry
+/// could falsely report success.
 #[derive(Debug, thiserror::Error)]
 #[error("could not {action} {path}: {source}")]
 pub struct Fault {
-    /// What was tried.
+    /// The operation that failed.
     pub action: DiskOperation,
-    /// On which file, as a person would look for it.
+    /// The path, formatted for display.
     pub path: String,
-    /// What the system said.
+    /// The underlying I/O error.
     pub source: io::Error,
 }
 
 impl Fault {
-    /// Whether the error is about what this process may do at that path. Such an error lasts until the operator fixes it.
+    /// Whether this is a permission or file type error, which persists until the operator fixes it.
     pub fn is_lasting(&self) -> bool {
         use io::ErrorKind::{IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem};
         matches!(self.source.kind(), IsADirectory | NotADirectory | PermissionDenied | ReadOnlyFilesystem)
@@ -29,17 +29,17 @@ impl Fault {
 /// The kind of a disk operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskOperation {
-    /// Create a file or a folder.
+    /// Create a file or directory.
     Create,
     /// Open a file.
     Open,
-    /// List a folder.
+    /// List a directory.
     List,
     /// Read from a file.
     Read,
     /// Write to a file.
     Write,
-    /// Make a file or a folder durable.
+    /// Sync a file or directory.
     Sync,
     /// Rename a file.
     Rename,
@@ -60,7 +60,7 @@ impl fmt::Display for DiskOperation {
             DiskOperation::Sync => "sync",
             DiskOperation::Rename => "rename",
             DiskOperation::Remove => "remove",
-            DiskOperation::Continue => "go on with",
+            DiskOperation::Continue => "continue using",
         })
     }
 }

@@ -3,12 +3,12 @@
 use consensus::NodeId;
 use std::fmt;
 
-/// The identity of a folder's owner. It is written into every file, so that another member's files are always detected.
+/// Identifies the owner of a data directory. Every file records it, so another member's files are always detected.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Identity(pub [u8; 16]);
 
 impl Identity {
-    /// The identity of a member that both systems name by a number, in a cluster that is named by a number, too.
+    /// Builds an identity from a cluster id and a member id.
     pub fn of(cluster: u64, member: NodeId) -> Identity {
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&cluster.to_be_bytes());
@@ -16,14 +16,14 @@ impl Identity {
         Identity(bytes)
     }
 
-    /// The cluster's number.
+    /// The cluster id.
     pub fn cluster(&self) -> u64 {
-        u64::from_be_bytes(self.0[..8].try_into().expect("eight bytes"))
+        u64::from_be_bytes(self.0[..8].try_into().expect("slice is 8 bytes"))
     }
 
-    /// The member's number.
+    /// The member id.
     pub fn member(&self) -> NodeId {
-        NodeId(u64::from_be_bytes(self.0[8..].try_into().expect("eight bytes")))
+        NodeId(u64::from_be_bytes(self.0[8..].try_into().expect("slice is 8 bytes")))
     }
 }
 

@@ -1,7 +1,8 @@
 //! The disk abstraction, the write-ahead log (WAL) and I/O pacing.
 //!
 //! - [`Disk`] is a directory on any [`FileSystem`]. All persistent state goes through it.
-//! - [`Log`] is the WAL. One thread writes it, in the order that a [`LogSchedule`] decides; a [`LogReader`] reads it from any thread.
+//! - [`Log`] is the WAL. One thread writes it, in the order that a [`LogSchedule`] decides; a [`LogReader`] reads it from any
+//!   thread.
 //! - [`paced`] makes a long read yield the CPU.
 //!
 //! This crate starts no threads, so the simulator runs the same code on a simulated disk.
@@ -9,7 +10,7 @@
 //! # Invariants
 //!
 //! - After [`Log::sync`] returns, all earlier writes survive a power failure. Corruption is reported as a [`RecoveryError`].
-//! - The WAL is compacted only up to a position that is durable elsewhere: [`Log::cut_below`] requires a [`DurablePosition`].
+//! - The WAL is compacted only up to a position that is durable elsewhere: [`Log::compact`] requires a [`DurablePosition`].
 //! - A snapshot is durable before the entries that it replaces are discarded ([`Log::install_snapshot`]).
 
 mod disk;

@@ -1,30 +1,31 @@
-//! Makes a long read yield its core to threads that wait for it.
+//! Cooperative CPU yielding for long reads.
 //!
-//! Linux lets a running thread finish its time slice, however nice it is, and notices the slice's end at the next tick. That takes
-//! milliseconds, and a write needs a core several times. So a long read yields by itself, where it holds no lock. On a core that nobody
-//! waits for, this costs a system call.
+//! Linux lets a running thread finish its time slice regardless of its nice value, and preempts it only at the next tick. That
+//! takes milliseconds, and a write must be scheduled several times. Long reads therefore yield voluntarily at points where they
+//! hold no lock. On an uncontended core, a yield costs one system call.
 //!
-//! `SCHED_IDLE` would stop the thread anywhere and for any time, also with a lock of the data file that the state machine needs.
+//! `SCHED_IDLE` is unsuitable: it could suspend the thread indefinitely while it holds a data file lock that the state machine
+//! needs.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-/// A read runs for at least so long between two yields.
+/// Minimum run time between two yields.
 const SLICE: Duration = Duration::from_micros(150);
-/// After a yield, a read runs for its wait divided by this. Otherwise it would starve beside threads that never sleep.
+/// After a yield, a read runs for the time it waited divided by this ratio, so that CPU-bound threads cannot starve it.
 const WAIT_OVER_WORK: u32 = 8;
-/// The clock is read after the work for so many bytes …
+/// Bytes of work between clock reads.
 const CLOCK_BYTES: usize = 16 << 10;
-/// … and each call of [`pace`] counts as so many more.
+/// Fixed cost, in bytes, charged for each call to [`pace`].
 const STEP_BYTES: usize = 128;
 
 thread_local! {
-    /// When this thread yields next. `None`: it never does.
+    /// Time of this thread's next yield, or `None` if pacing is disabled.
     static YIELD_AT: Cell<Option<Instant>> = const { Cell::new(None) };
     static BYTES_SINCE_CLOCK: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Runs `work`, and lets [`pace`] yield within it.
+/// Runs `work` with [`pace`] enabled.
 pub fn paced<T>(work: impl FnOnce() -> T) -> T {
     let outer = YIELD_AT.replace(Some(Instant::now() + SLICE));
     let result = work();
@@ -32,7 +33,8 @@ pub fn paced<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Counts a step of work on so many bytes, and yields if it is time. Outside of [`paced`] it does nothing. The caller must hold no lock.
+/// Accounts for `bytes` of work and yields if the time slice has elapsed. A no-op outside [`paced`]. The caller must not hold a
+/// lock.
 pub fn pace(bytes: usize) {
     pace_with(bytes, Instant::now, std::thread::yield_now);
 }
@@ -55,7 +57,7 @@ fn pace_with(bytes: usize, now: impl Fn() -> Instant, yield_core: impl FnOnce())
 mod tests {
     use super::*;
 
-    /// How often 1000 slices of work yield, if each yield takes `wait`.
+    /// Counts the yields during 1000 time slices of work, where each yield takes `wait`.
     fn yields(wait: Duration) -> u32 {
         let (clock, mut count) = (Cell::new(Instant::now()), 0);
         for _ in 0..10_000 {

@@ -1,4 +1,4 @@
-//! The log: promises and entries, in the order in which they were made.
+//! The write-ahead log: hard state updates and entries, in write order.
 //!
 //! ```text
 //!   log/0000000000000007.log         log/0000000000000008.log
@@ -6,16 +6,16 @@
 //!   │ header │ record │ record │ …   │ header │ record │ record │ zeros  │ mark │ zeros …   │
 //!   └────────┴────────┴────────┴──   └────────┴────────┴────────┴────────┴──────┴───────────┘
 //!   0        512                                                ▲        ▲
-//!                                            the next record's place     the next sector
+//!                                                     next record        next sector
 //! ```
 //!
-//! A segment ([`header`]) holds records ([`record`]) and grows by zeros written ahead, so that most syncs have no metadata to
-//! write. Records only ever follow each other: a truncation is a record like any other, and what it cuts off stays where it is until
-//! its segment goes. Nothing that was durable is written over.
+//! A segment ([`header`]) contains records ([`record`]) and is preallocated with zeros, so most syncs write no metadata. The log
+//! is append-only: a truncation is an ordinary record, and truncated entries stay on disk until their segment is removed. Durable
+//! records are never overwritten.
 //!
-//! Each record says which records were durable when it was written. So a start can tell a tail that was torn, which it cuts, from
-//! damage, which it refuses ([`recovery`], [`evidence`]). Several [`Persist`]s given to [`Log::write`] together become one write, and
-//! one [`Log::sync`] makes all that was written before it durable.
+//! Each record stores the number of the last record that was durable when it was written. Recovery uses this to distinguish a
+//! torn tail, which it truncates, from corruption, which is an error ([`recovery`], [`tail_scan`]). [`Log::write`] coalesces a
+//! batch of [`Persist`]s into one write, and [`Log::sync`] makes all earlier writes durable.
 
 mod compaction;
 mod evidence;
@@ -50,24 +50,24 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-/// Room kept behind the last record for a mark.
+/// Space reserved after the last record for a sync mark.
 const MARK_ROOM: u64 = 2 * SECTOR as u64;
 
-/// Zeros are written in pieces of this size. Linux may cache all of one write as one folio, and then looks at each of its blocks in
-/// every later write and sync.
+/// Preallocation writes chunks of this size. Linux may cache a large write as a single folio, and then visits all of its blocks
+/// on every later write and sync.
 static ZEROS: [u8; 32 << 10] = [0; _];
 
-/// A buffer that grew above this for one batch is not kept.
+/// Maximum write buffer capacity retained between batches.
 const BUFFER_KEPT: usize = 4 << 20;
 
-/// The layout settings of the log. They may differ at each start.
+/// WAL layout settings. They may change between restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogOptions {
-    /// A record that would make a segment larger than this goes into the next one. 64 MiB.
+    /// Segment size at which the log rolls over. Default: 64 MiB.
     pub segment_bytes: u64,
-    /// A segment grows by this many bytes of zeros at a time, so that most syncs have no metadata to write. 512 KiB.
+    /// Preallocation increment. Zero-filling ahead avoids a metadata write on most syncs. Default: 512 KiB.
     pub step_bytes: u64,
-    /// An append of more bytes than this is split into several records, of which a crash may leave the first ones. 256 KiB.
+    /// Size above which an append is split into several records. A crash may preserve only a prefix of them. Default: 256 KiB.
     pub record_bytes: usize,
 }
 
@@ -80,11 +80,11 @@ impl Default for LogOptions {
 /// The state recovered from the log. All of it is synced.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RecoveredLogMetadata {
-    /// Whose log it is.
+    /// The member that owns the log.
     pub identity: Identity,
-    /// The last promise.
+    /// The latest hard state.
     pub promise: Promise,
-    /// What the log begins after.
+    /// The position preceding the first entry.
     pub base: Position,
     /// The terms of the entries after `base`: (first index of the run, its term), ascending.
     pub terms: Vec<(u64, u64)>,
@@ -92,16 +92,16 @@ pub struct RecoveredLogMetadata {
     pub last: u64,
 }
 
-/// The log of a member: made for one thread that writes and syncs, by turns.
+/// A member's WAL. A single thread alternates between writing and syncing it.
 ///
-/// Entries are numbered without gaps (Raft's indexes). After any failure, every later call fails: nobody knows what the disk holds
-/// then but a new start.
+/// Entry indexes are contiguous, as in Raft. After any failure all later calls fail, because the on-disk state is unknown until
+/// recovery runs.
 pub struct Log {
     disk: Disk,
     options: LogOptions,
     identity: Identity,
     segments: Vec<Segment>,
-    /// Numbers of the segments before those that were cut off and are still to be removed, in order.
+    /// Numbers of the compacted segments awaiting removal, in ascending order.
     cut_off: VecDeque<u64>,
     history: EpochHistory,
     promise: Promise,
@@ -118,16 +118,16 @@ pub struct Log {
     /// Whether a segment was created since the last sync.
     created: bool,
     failed: bool,
-    /// Keeps other processes out of a folder in which nothing but the log is.
+    /// The lock on a separate WAL directory.
     _lock: Option<Lock>,
 }
 
 /// Records that are not written to the last segment yet.
 struct PendingRecords {
-    /// Where the bytes go.
+    /// Segment offset at which `bytes` will be written.
     offset: u64,
     bytes: GatherBuffer,
-    /// (Offset, after, count) of each append among them.
+    /// `(offset, after, count)` of each buffered append.
     appends: Vec<(u64, u64, u64)>,
 }
 
@@ -138,7 +138,7 @@ impl PendingRecords {
 }
 
 impl Log {
-    /// Makes a log that begins after `base`, in a folder without one. Durable when it returns.
+    /// Durably creates a log that starts after `base`. The directory must not contain a log.
     pub fn create(disk: &Disk, options: LogOptions, identity: Identity, base: Position, promise: Promise) -> Result<Log, Fault> {
         disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
         disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))?;
@@ -166,7 +166,7 @@ impl Log {
         Ok(log)
     }
 
-    /// Opens the log, and cuts off a tail that a crash tore.
+    /// Opens the log and truncates any torn tail.
     pub fn open(disk: &Disk, options: LogOptions, identity: Identity) -> Result<Log, RecoveryError> {
         let found = recover(disk, identity)?;
         let mut log = Log {
@@ -191,7 +191,7 @@ impl Log {
         Ok(log)
     }
 
-    /// Writes these, in order. They are durable when the next [`Log::sync`] returns.
+    /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns.
     pub fn write(&mut self, batch: &[Persist]) -> Result<(), Fault> {
         self.unless_failed(|log| {
             for persist in batch {
@@ -207,7 +207,7 @@ impl Log {
             if log.dirty.is_empty() && !log.created {
                 return Ok(());
             }
-            // In order, so that a crash in between leaves a prefix.
+            // Sync in order, so that a crash leaves a prefix.
             for number in std::mem::take(&mut log.dirty) {
                 log.segment(number).file.sync().map_err(log.fault_in(DiskOperation::Sync, number))?;
             }
@@ -224,7 +224,7 @@ impl Log {
     ///
     /// After a crash between the last two steps, recovery must call [`Log::reset_to`].
     pub fn install_snapshot<T>(&mut self, position: Position, publish: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
-        // What was promised comes first: a start that completes this must not find an older promise.
+        // Sync first: if recovery has to complete the installation, it must not see a stale hard state.
         self.sync()?;
         self.unless_failed(|log| {
             let published = publish()?;
@@ -238,7 +238,7 @@ impl Log {
         self.unless_failed(|log| log.begin_anew(covered))
     }
 
-    /// Syncs, and makes the mark behind the last records durable, too: for an orderly end.
+    /// Closes the log cleanly: syncs all records and then the final sync mark.
     pub fn close(mut self) -> Result<(), Fault> {
         self.sync()?;
         self.unless_failed(|log| {
@@ -247,7 +247,7 @@ impl Log {
         })
     }
 
-    /// What the log says, synced or not: right after [`Log::open`], what was found.
+    /// Returns the current metadata, including unsynced writes. Directly after [`Log::open`], this is the recovered state.
     pub fn contents(&self) -> RecoveredLogMetadata {
         RecoveredLogMetadata {
             identity: self.identity,
@@ -258,17 +258,17 @@ impl Log {
         }
     }
 
-    /// Whose log it is.
+    /// The member that owns the log.
     pub fn identity(&self) -> Identity {
         self.identity
     }
 
-    /// What was last promised, synced or not.
+    /// The latest hard state, which may not be synced yet.
     pub fn promise(&self) -> Promise {
         self.promise
     }
 
-    /// What the log begins after.
+    /// The position preceding the first entry.
     pub fn base(&self) -> Position {
         self.history.base()
     }
@@ -278,19 +278,19 @@ impl Log {
         self.history.last()
     }
 
-    /// Whether the log holds this very entry, or begins after it.
+    /// Whether `position` is an entry in the log or its base.
     pub fn holds(&self, position: Position) -> bool {
         self.history.holds(position)
     }
 
-    /// A reader of entries, for any thread.
+    /// Returns a reader that can be used from any thread.
     pub fn reader(&self) -> LogReader {
         LogReader::new(self.disk.clone(), self.identity, Arc::clone(&self.index))
     }
 
     fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, Fault>) -> Result<T, Fault> {
         if self.failed {
-            let source = io::Error::other("an earlier write or sync of it failed");
+            let source = io::Error::other("an earlier write or sync failed");
             return Err(fault(&self.disk, DiskOperation::Continue, FOLDER)(source));
         }
         let result = work(self);
@@ -298,7 +298,7 @@ impl Log {
         result
     }
 
-    /// Makes records of what is to be persisted.
+    /// Encodes `persist` into pending records.
     fn add(&mut self, persist: &Persist) -> Result<(), Fault> {
         let Some(Append { after, entries }) = &persist.append else {
             return match &persist.promise {
@@ -306,7 +306,7 @@ impl Log {
                 None => Ok(()),
             };
         };
-        assert!(self.history.holds(*after), "the log ends {} and does not hold {after}", self.history.last());
+        assert!(self.history.holds(*after), "log ends at {} and does not contain {after}", self.history.last());
         let (mut promise, mut after, mut rest) = (persist.promise.as_ref(), *after, &entries[..]);
         loop {
             let (part, later) = rest.split_at(self.fitting(rest));
@@ -318,7 +318,7 @@ impl Log {
         }
     }
 
-    /// How many of these entries one record takes: as many as its bytes allow, but at least one.
+    /// Returns the number of leading `entries` that fit in one record. The first entry always fits.
     fn fitting(&self, entries: &[Entry]) -> usize {
         let mut bytes = 0;
         let fits = entries.iter().take_while(|entry| {
@@ -358,14 +358,14 @@ impl Log {
         Ok(())
     }
 
-    /// Creates the next segment; its header waits with the records.
+    /// Creates the next segment and buffers its header with the pending records.
     fn begin_segment(&mut self, fresh: bool) -> Result<(), Fault> {
-        debug_assert_eq!(self.pending.bytes.written(), 0, "the last segment has all its records");
+        debug_assert_eq!(self.pending.bytes.written(), 0, "pending records must be flushed before rolling over");
         let number = self.segments.last().map_or(1, |last| last.number + 1);
         let path = segment::path(number);
         let file = Arc::new(self.disk.create(&path).map_err(fault(&self.disk, DiskOperation::Create, &path))?);
         let base = self.history.last();
-        self.index.lock().expect("the index is sound").add_segment(number, Arc::clone(&file));
+        self.index.lock().expect("index lock poisoned").add_segment(number, Arc::clone(&file));
         self.segments.push(Segment { number, base, file });
         self.created = true;
         self.allocated = 0;
@@ -376,13 +376,13 @@ impl Log {
         Ok(())
     }
 
-    /// Writes the records that wait, all at once, and lets readers see them.
+    /// Writes all pending records in one call and makes them visible to readers.
     fn flush(&mut self) -> Result<(), Fault> {
         if self.pending.bytes.written() == 0 {
             return Ok(());
         }
         let (from, end) = (self.pending.offset, self.pending.end());
-        // The first zeros, up to here, go in the same write as the records.
+        // Zeros up to this offset share a write with the records.
         let mut zeroed = self.allocated;
         if end + MARK_ROOM > self.allocated {
             self.allocated = (end + MARK_ROOM).next_multiple_of(self.options.step_bytes);
@@ -400,7 +400,7 @@ impl Log {
         if self.dirty.last() != Some(&number) {
             self.dirty.push(number);
         }
-        let mut index = self.index.lock().expect("the index is sound");
+        let mut index = self.index.lock().expect("index lock poisoned");
         for (offset, after, count) in self.pending.appends.drain(..) {
             index.append(number, offset, after, count);
         }
@@ -409,8 +409,8 @@ impl Log {
         Ok(())
     }
 
-    /// Says in the next sector that everything before it is durable. Is not synced: it costs nothing, and saves the last records
-    /// from being taken for a torn tail if they rot.
+    /// Writes a sync mark to the next sector, recording that all preceding records are durable. It prevents corruption of the
+    /// last records from being mistaken for a torn tail. The mark is not synced, so it is cheap.
     fn write_mark(&mut self) -> Result<(), Fault> {
         let Segment { number, file, .. } = self.last_segment();
         let offset = self.pending.offset.next_multiple_of(SECTOR as u64);
@@ -425,14 +425,14 @@ impl Log {
     fn begin_anew(&mut self, base: Position) -> Result<(), Fault> {
         self.history = EpochHistory::after(base);
         if self.promise.epoch < base.epoch {
-            // A vote in that epoch would have been durable before it was given, so none was.
+            // Votes are persisted before they are granted, so this member has not voted in that epoch.
             self.promise = Promise { epoch: base.epoch, vote: None, ..self.promise };
         }
         self.promise.committed = self.promise.committed.max(base.index);
-        // All records so far are void: the new segment's header says so, and says what was promised.
+        // The new segment's header invalidates all earlier records and carries the hard state.
         self.synced = self.next - 1;
         self.dirty.clear();
-        self.index.lock().expect("the index is sound").reset(base.index);
+        self.index.lock().expect("index lock poisoned").reset(base.index);
         self.begin_segment(true)?;
         self.flush()?;
         self.sync()?;
@@ -444,13 +444,13 @@ impl Log {
         self.disk.sync_dir(FOLDER).map_err(fault(&self.disk, DiskOperation::Sync, FOLDER))
     }
 
-    /// Names the segment only if something goes wrong with it: every write comes here.
+    /// Like [`disk_error`], but formats the segment path lazily because this is on the write path.
     fn fault_in(&self, action: DiskOperation, number: u64) -> impl FnOnce(std::io::Error) -> Fault {
         move |error| fault(&self.disk, action, &segment::path(number))(error)
     }
 
     fn last_segment(&self) -> &Segment {
-        self.segments.last().expect("a log has a segment")
+        self.segments.last().expect("log has at least one segment")
     }
 
     fn segment(&self, number: u64) -> &Segment {

@@ -1,4 +1,4 @@
-//! The log is cut behind what is durable elsewhere, and begins anew after a peer's snapshot, on a disk that fails as disks do.
+//! Tests of WAL compaction and reset under disk faults.
 
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL, State, Writer, remove_cut_off};
@@ -23,7 +23,7 @@ fn append(log: &mut Log, index: u64) {
     log.write(&[Persist { ticket: Ticket(index), promise: None, append: Some(append) }]).unwrap();
 }
 
-/// A log that holds entries 1 to `last`.
+/// Creates a log with entries `1..=last`.
 fn filled(disk: &MemoryDisk, last: u64) -> Log {
     let mut log = created(disk);
     (1..=last).for_each(|index| append(&mut log, index));
@@ -57,7 +57,7 @@ fn a_new_beginning_that_was_interrupted_leaves_the_old_log_or_the_new_one() {
                 assert_eq!((found.last, &found.terms[..]), (500, &[][..]));
                 assert_eq!(found.promise, Promise { committed: 500, ..promise });
             } else {
-                assert!(!begun, "a new beginning was forgotten");
+                assert!(!begun, "completed reset was lost");
                 assert_eq!((found.base, found.last, found.promise), (Position::ZERO, 100, promise));
             }
         }
@@ -76,7 +76,7 @@ fn a_cut_of_many_segments_lets_writes_pass() {
     assert!(segments > 10);
     let before = disk.operations();
     log.cut_below(1_000, &upto(1_000)).unwrap();
-    assert_eq!(disk.operations(), before, "a cut keeps the next write waiting");
+    assert_eq!(disk.operations(), before, "compaction must not block writes with I/O");
     assert!(log.base().index > 900);
 
     for index in 1_001.. {
@@ -89,7 +89,7 @@ fn a_cut_of_many_segments_lets_writes_pass() {
             break;
         }
         assert_eq!((log.to_remove(), disk.operations()), (left - 1, before + 2), "one removal and one sync");
-        // Wherever the power fails, all is there from some segment on.
+        // A power failure at any point leaves a contiguous suffix of the segments.
         let found = Log::open(&disk.after_the_worst_power_failure().disk(), SMALL, IDENTITY).unwrap().contents();
         assert_eq!((found.last, found.promise), (index, PROMISE));
         assert!(found.base <= log.base());
@@ -134,7 +134,7 @@ fn a_cut_that_was_interrupted_loses_nothing_above_it() {
 }
 
 #[test]
-#[should_panic(expected = "never cut above what is durable elsewhere")]
+#[should_panic(expected = "cannot compact past the durable position")]
 fn the_log_is_never_cut_above_what_is_durable_elsewhere() {
     let mut log = filled(&MemoryDisk::new(), 100);
     let _ = log.cut_below(51, &upto(50));
@@ -149,11 +149,11 @@ fn after_a_failed_sync_the_log_refuses_everything() {
     disk.fail_syncs();
     assert!(log.sync().is_err());
     let error = log.sync().unwrap_err();
-    assert_eq!(error.action, storage::DiskOperation::Continue, "a sync is never tried again");
+    assert_eq!(error.action, storage::DiskOperation::Continue, "a failed sync must not be retried");
     assert!(log.write(&[persist]).is_err());
 }
 
-/// Whether a log that is found may be what is left of `state`, of which all up to `elsewhere` is durable in another place.
+/// Whether `recovered` equals `state` compacted no further than `checkpoint`.
 fn explains(state: &State, found: &State, elsewhere: Position) -> bool {
     let State { promise, base, entries } = state;
     let reaches = |position: Position| {
@@ -166,12 +166,12 @@ fn explains(state: &State, found: &State, elsewhere: Position) -> bool {
         && found.entries[..] == entries[(found.base.index - base.index) as usize..]
 }
 
-/// Writes, cuts and new beginnings, with power failures.
+/// Runs random writes, compactions and resets, with power failures.
 fn story(seed: u64) {
     let mut disk = MemoryDisk::new();
     let (mut writer, mut chance) = (Writer::new(seed), Chance::new(!seed));
     let mut log = created(&disk);
-    // Where all up to here is durable, the power never fails.
+    // Models the state machine's durable position, which power failures never affect.
     let mut elsewhere = Position::ZERO;
     let mut durable = State { promise: PROMISE, ..State::new() };
     for _ in 0..6 {
@@ -189,14 +189,14 @@ fn story(seed: u64) {
                             let base = log.base();
                             log.cut_below(high - chance.below(high - low), &DurablePosition::assume_durable(elsewhere))?;
                             if log.base() != base {
-                                // What stays is durable, or the promise could have gone with what went.
+                                // Compaction syncs the retained segments so that the hard state is not lost.
                                 durable = state.clone();
                                 possible = vec![durable.clone()];
                             }
                         }
                     }
                     1 => {
-                        // A peer's snapshot, far ahead.
+                        // Install a snapshot that is ahead of the log.
                         log.sync()?;
                         elsewhere = Position::new(state.promise.epoch + 1, state.last().index + 10);
                         state = State { base: elsewhere, entries: Vec::new(), ..state.clone() };
@@ -241,7 +241,7 @@ fn story(seed: u64) {
         };
         let found = State::of(&log);
         let Some(state) = possible.iter().find(|state| explains(state, &found, elsewhere)) else {
-            panic!("seed {seed}: elsewhere {elsewhere}, log {found:?}; possible {possible:#?}");
+            panic!("seed {seed}: checkpoint {elsewhere}, log {found:?}; possible {possible:#?}");
         };
         durable = State { promise: found.promise, ..state.clone() };
         disk.die_after(u64::MAX);

@@ -1,4 +1,4 @@
-//! A log whose bytes rot: the damage is named, or it harms nothing.
+//! Tests that WAL corruption is either detected or harmless.
 
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, State, Writer};
@@ -9,20 +9,18 @@ use storage::{FileSystem, Log, LogOptions, RecoveryError};
 
 const SECTOR: usize = 512;
 
-/// What happens to a sector.
+/// A way to corrupt a sector.
 #[derive(Clone, Copy, Debug)]
 enum Rot {
-    /// One bit flips.
     Bit,
-    /// It reads as zeros.
     Zeros,
-    /// It reads as another sector of the same file: the disk's write went elsewhere.
+    /// Overwritten with another sector of the same file.
     Stray,
 }
 
 const ROTS: [Rot; 3] = [Rot::Bit, Rot::Zeros, Rot::Stray];
 
-/// A log of about `bytes`, at rest, and what it says.
+/// Creates and closes a log of about `bytes`. Returns its disk and expected state.
 fn log(seed: u64, bytes: usize, options: LogOptions) -> (MemoryDisk, State) {
     let disk = MemoryDisk::new();
     disk.create_dir("").unwrap();
@@ -32,7 +30,7 @@ fn log(seed: u64, bytes: usize, options: LogOptions) -> (MemoryDisk, State) {
     while written < bytes {
         let mut batch = Vec::new();
         for _ in 0..=writer.chance().below(8) {
-            // Truncations go back a little only, so that the log grows.
+            // Keep truncations short so that the log grows.
             let settled = state.last().index.saturating_sub(20);
             let persist = writer.next(&state, settled);
             state.apply(&persist);
@@ -60,24 +58,25 @@ fn rot(disk: &MemoryDisk, path: &str, sector: usize, rot: Rot, chance: &mut Chan
     });
 }
 
-/// Damages one sector. The log is refused without a change to it, or says what it always said.
+/// Corrupts one sector and returns whether recovery detects it. Recovery must fail without modifying the log, or return the
+/// original state.
 fn a_start_after(disk: &MemoryDisk, state: &State, options: LogOptions, path: &str, sector: usize, how: Rot) -> bool {
     let damaged = disk.copy();
     rot(&damaged, path, sector, how, &mut Chance::new(sector as u64));
     match Log::open(&damaged.disk(), options, IDENTITY) {
         Ok(log) => {
-            assert_eq!(State::read(&log, 1 << 20), *state, "{path}, sector {sector}, {how:?}: a silent change");
+            assert_eq!(State::read(&log, 1 << 20), *state, "{path}, sector {sector}, {how:?}: silent corruption");
             false
         }
         Err(RecoveryError::Damaged { .. } | RecoveryError::Inconsistent { .. }) => {
-            assert_eq!(damaged.operations(), 0, "{path}, sector {sector}, {how:?}: the log was not left as it was");
+            assert_eq!(damaged.operations(), 0, "{path}, sector {sector}, {how:?}: failed recovery modified the log");
             true
         }
         Err(error) => panic!("{path}, sector {sector}, {how:?}: {error}"),
     }
 }
 
-/// Damages one sector of a log in use. Reads find what was written, or fail.
+/// Corrupts one sector of an open log and returns whether a read detects it. Successful reads must return the original entries.
 fn reads_after(disk: &MemoryDisk, state: &State, options: LogOptions, path: &str, sector: usize, how: Rot) -> bool {
     let damaged = disk.copy();
     let log = Log::open(&damaged.disk(), options, IDENTITY).unwrap();
@@ -88,7 +87,7 @@ fn reads_after(disk: &MemoryDisk, state: &State, options: LogOptions, path: &str
         match reader.read(next, state.last().index, 100_000) {
             Ok(entries) => {
                 let wanted = &state.entries[next as usize - 1..][..entries.len()];
-                assert!(!entries.is_empty() && entries == wanted, "{path}, sector {sector}, {how:?}: a silent wrong read");
+                assert!(!entries.is_empty() && entries == wanted, "{path}, sector {sector}, {how:?}: read returned wrong entries");
                 next += entries.len() as u64;
             }
             Err(fault) => {
@@ -117,7 +116,7 @@ fn rot_is_named_or_harmless_in_a_small_log() {
             }
             reads_after(&disk, &state, options, &path, sector, ROTS[sector % 3]);
         }
-        assert!(named > 250, "only {named} were named");
+        assert!(named > 250, "only {named} corruptions detected");
     }
 }
 
@@ -149,7 +148,7 @@ fn rot_is_named_or_harmless_in_every_sector_of_16_mib() {
         }
     });
     let (count, named, failed) = (count.into_inner(), named.into_inner(), failed.into_inner());
-    println!("{count} damaged logs: {named} refused by name, {} unharmed, 0 silent; {failed} reads refused", count - named);
+    println!("{count} corrupted logs: {named} detected, {} harmless, 0 silent; {failed} reads failed", count - named);
 }
 
 #[test]
@@ -167,7 +166,7 @@ fn a_lost_segment_is_named() {
 
 #[test]
 fn a_tail_of_zeros_is_told_from_damage_by_the_mark() {
-    // The file system lost the last blocks of a file that had been synced, but not the mark behind them.
+    // Simulate losing the last synced records but not the sync mark after them.
     let (disk, _) = log(6, 4 << 10, crate::workload::SMALL);
     let path = disk.files("log").pop().unwrap();
     let end = disk.bytes(&path).iter().rposition(|&byte| byte != 0).unwrap();

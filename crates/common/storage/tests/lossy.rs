@@ -1,9 +1,9 @@
-//! A disk on which the death of a process is a power failure.
+//! Tests of the lossy disk, on which a process crash acts as a power failure.
 
 use std::path::PathBuf;
 use storage::Disk;
 
-/// A folder of this test's own, removed when it passes.
+/// A temporary directory, removed on drop.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -13,7 +13,7 @@ impl Folder {
         Folder(path)
     }
 
-    /// The disk as a new process sees it: what the last one had in memory is gone.
+    /// Opens the disk as a new process would, without the unsynced changes.
     fn disk(&self) -> Disk {
         Disk::lossy(&self.0)
     }

@@ -1,4 +1,4 @@
-//! The log, on a disk that fails as disks do.
+//! Tests of the WAL under disk faults.
 
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL, State, Writer};
@@ -37,14 +37,14 @@ fn what_was_written_is_read_back_and_found_again() {
     }
 }
 
-/// Writes with power failures, also in the midst of a start. What was synced is found, and nothing that was never written.
+/// Injects power failures during writes and recovery. Recovery must return all synced data and nothing that was never written.
 fn story(seed: u64, failures: usize) {
     let mut disk = MemoryDisk::new();
     let mut log = create(&disk);
     let (mut writer, mut chance) = (Writer::new(seed), Chance::new(!seed));
     let mut durable = State::new();
     for _ in 0..failures {
-        // Everything that the log may say after the next failure, from the last state that was synced on.
+        // The valid outcomes of the next recovery: the last synced state or any later one.
         let mut possible = vec![durable.clone()];
         let mut state = durable.clone();
         disk.die_after(chance.below(40));
@@ -61,7 +61,7 @@ fn story(seed: u64, failures: usize) {
                 break 'alive;
             }
             if chance.one_in(1, 2) {
-                // A sync that failed may have made durable what it could.
+                // A failed sync may still have persisted some writes.
                 if log.sync().is_err() {
                     break 'alive;
                 }
@@ -83,12 +83,12 @@ fn story(seed: u64, failures: usize) {
             }
         }
         durable = State::of(&log);
-        assert!(possible.contains(&durable), "seed {seed}: found {durable:?}");
+        assert!(possible.contains(&durable), "seed {seed}: unexpected recovered state {durable:?}");
         disk = {
-            // What a start found is durable, whatever comes next.
+            // The recovered state must be durable.
             let after = disk.after_power_failure(&mut chance);
             log = Log::open(&after.disk(), SMALL, IDENTITY).unwrap();
-            assert_eq!(State::of(&log), durable, "seed {seed}: a second power failure took what a start had found");
+            assert_eq!(State::of(&log), durable, "seed {seed}: recovered state was lost in a second power failure");
             after
         };
     }
@@ -101,7 +101,7 @@ fn a_power_failure_takes_nothing_that_was_synced_and_invents_nothing() {
     }
 }
 
-/// An append of one entry; all of them take 64 bytes of the log.
+/// Returns a single-entry append that encodes to 64 bytes.
 fn append(epoch: u64, index: u64) -> Persist {
     let (position, after) = (Position::new(epoch, index), Position::new(1, index - 1));
     let entry = Entry { position, kind: EntryKind::Command, data: Bytes::from(format!("{epoch:06}")) };
@@ -118,16 +118,16 @@ fn what_is_cut_with_a_torn_tail_never_comes_back() {
     let path = disk.files("log").pop().unwrap();
     let durable = disk.bytes(&path);
     log.write(&[append(1, 2), append(1, 3)]).unwrap();
-    // Of the second record nothing reached the disk, of the third everything.
+    // The third record reached the disk, but the second did not.
     let third = 512 + 2 * 64;
     disk.damage(&path, |bytes| bytes[..third].copy_from_slice(&durable[..third]));
-    assert!(disk.bytes(&path)[third..third + 24].iter().any(|&byte| byte != 0), "the third record is not where it was");
+    assert!(disk.bytes(&path)[third..third + 24].iter().any(|&byte| byte != 0), "third record is not at the expected offset");
     let mut log = Log::open(&disk.disk(), SMALL, IDENTITY).unwrap();
     assert_eq!(log.last(), Position::new(1, 1));
     log.write(&[append(1, 2)]).unwrap();
     log.sync().unwrap();
     let log = Log::open(&disk.disk(), SMALL, IDENTITY).unwrap();
-    assert_eq!(log.last(), Position::new(1, 2), "a record came back that had been cut");
+    assert_eq!(log.last(), Position::new(1, 2), "truncated record reappeared");
 }
 
 #[test]
@@ -139,12 +139,12 @@ fn what_a_start_found_is_durable_even_if_an_earlier_sync_failed() {
     log.write(&[append(1, 2), append(1, 3)]).unwrap();
     disk.fail_syncs();
     assert!(log.sync().is_err());
-    // The process stops; its machine runs on, and shows the next one what it could not write, as if all were well.
+    // The process restarts without a reboot, so the page cache still serves the data that failed to sync.
     let disk = disk.after_death();
     let log = Log::open(&disk.disk(), SMALL, IDENTITY).unwrap();
     assert_eq!(log.last(), Position::new(1, 3));
     let log = Log::open(&disk.after_the_worst_power_failure().disk(), SMALL, IDENTITY).unwrap();
-    assert_eq!(log.last(), Position::new(1, 3), "a start told of entries that were not durable");
+    assert_eq!(log.last(), Position::new(1, 3), "recovery returned entries that were not durable");
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_reader_on_another_thread_never_mixes_what_was_cut_off_with_what_replaced_it
                 let entries = reader.read(1, u64::MAX, 1 << 20).unwrap();
                 for pair in entries.windows(2) {
                     assert_eq!(pair[0].position.index + 1, pair[1].position.index);
-                    // Each truncation came with a higher epoch.
+                    // The workload increments the epoch on each truncation.
                     assert!(pair[0].position.epoch <= pair[1].position.epoch, "{pair:?}");
                 }
             }

@@ -1,7 +1,7 @@
 //! Permissions of the files that a member writes.
 //!
-//! An etcd member's folder holds every key and value, so it belongs to one user alone, as etcd's does: folders have mode 700 and files 600,
-//! whatever the umask. ZooKeeper's files are made as Java makes them, by the umask.
+//! An etcd data directory contains every key and value, so it is private, as in etcd: directories get mode 700 and files mode
+//! 600, regardless of the umask. ZooKeeper files follow the umask, as in Java.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io;
@@ -10,26 +10,26 @@ use std::path::Path;
 
 const PRIVATE_FOLDER: u32 = 0o700;
 const PRIVATE_FILE: u32 = 0o600;
-/// Everybody but the owner.
+/// Group and other permission bits.
 const OTHERS: u32 = 0o077;
 
-/// The permissions of new files and folders.
+/// The permissions of new files and directories.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FileAccess {
-    /// As the umask allows.
+    /// Determined by the umask.
     Umask,
-    /// The user that the process runs as.
+    /// Accessible only to the user running the process.
     Owner,
 }
 
 impl FileAccess {
-    /// Opens a file as `options` say, which may create it.
+    /// Opens or creates a file according to `options`.
     pub(super) fn open(self, options: &mut OpenOptions, path: &Path) -> io::Result<File> {
         match self {
             FileAccess::Umask => options.open(path),
             FileAccess::Owner => {
                 let file = options.mode(PRIVATE_FILE).open(path)?;
-                // An odd umask may have taken from the owner, too.
+                // An unusual umask may also clear the owner's bits.
                 if file.metadata()?.permissions().mode() & PRIVATE_FILE != PRIVATE_FILE {
                     file.set_permissions(Permissions::from_mode(PRIVATE_FILE))?;
                 }
@@ -38,11 +38,11 @@ impl FileAccess {
         }
     }
 
-    /// Creates a folder, and those above it.
+    /// Creates a directory and any missing parents.
     pub(super) fn create_folder(self, path: &Path, missing: &[&Path]) -> io::Result<()> {
         match self {
             FileAccess::Umask => fs::create_dir_all(path),
-            // From the outermost on: each needs the one above it.
+            // Create parents first.
             FileAccess::Owner => missing.iter().rev().try_for_each(|folder| {
                 match DirBuilder::new().mode(PRIVATE_FOLDER).create(folder) {
                     Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
@@ -69,17 +69,17 @@ mod tests {
     use crate::Disk;
 
     fn mode(path: &Path) -> u32 {
-        fs::metadata(path).expect("it is there").permissions().mode() & 0o7777
+        fs::metadata(path).expect("stat").permissions().mode() & 0o7777
     }
 
     #[test]
     fn only_the_owner_may_read_what_a_private_disk_makes() {
-        let root = tempfile::tempdir().expect("a temporary folder");
+        let root = tempfile::tempdir().expect("create temp dir");
         let folder = root.path().join("above/member");
         let disk = Disk::private(&folder);
-        disk.create_dir("").and_then(|()| disk.create_dir("log")).expect("folders");
-        disk.create("log/1.log").and_then(|file| file.sync()).expect("a file");
-        disk.lock("lock").expect("a lock");
+        disk.create_dir("").and_then(|()| disk.create_dir("log")).expect("create directories");
+        disk.create("log/1.log").and_then(|file| file.sync()).expect("create file");
+        disk.lock("lock").expect("lock");
         let modes = ["above", "above/member", "above/member/log", "above/member/log/1.log", "above/member/lock"];
         assert_eq!(modes.map(|path| mode(&root.path().join(path))), [0o700, 0o700, 0o700, 0o600, 0o600]);
     }

@@ -1,12 +1,12 @@
-//! A disk that forgets what was not synced.
+//! A disk that loses unsynced changes when the process exits, for process-level tests.
 //!
-//! `kill -9` of a process proves nothing about durability: what it wrote lives on in the system's page cache. On this disk, what
-//! was not synced lives in the process itself, so that its death is a power failure. For tests of real processes.
+//! `kill -9` alone does not test durability, because written data survives in the page cache. This disk buffers unsynced changes
+//! in process memory, so killing the process is equivalent to a power failure.
 //!
 //! ```text
-//!   write_at            pages in memory                         sync       → the file behind them
-//!   create              a file in the scratch folder `.lossy`   sync_dir   → renamed to its name
-//!   rename, remove      noted in memory                         sync_dir   → carried out
+//!   write_at         buffered in memory                          sync       → written to the backing file
+//!   create           created in the scratch directory `.lossy`   sync_dir   → renamed to its final path
+//!   rename, remove   recorded in memory                          sync_dir   → applied
 //! ```
 
 use super::{DiskFile, File, FileSystem, Lock, RealFiles};
@@ -19,8 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 const SCRATCH: &str = ".lossy";
 const PAGE: usize = 4096;
 
-/// A folder of the operating system, of which everything unsynced lives in this process's memory. Folders themselves are durable as
-/// soon as they are created.
+/// An in-memory overlay of unsynced changes on an OS directory. Directory creation is durable immediately.
 pub(crate) struct LossyOverlay {
     real: RealFiles,
     memory: Arc<Mutex<UnsyncedFolderState>>,
@@ -28,38 +27,38 @@ pub(crate) struct LossyOverlay {
 
 #[derive(Default)]
 struct UnsyncedFolderState {
-    /// The folders that were looked into.
+    /// Directories whose entries have been loaded into `files`.
     folders: SmallSet<String>,
-    /// The files in them, as this process sees them.
+    /// This process's view of the loaded directories.
     files: SmallMap<String, Arc<Mutex<Contents>>>,
-    /// Files whose names are gone here, but not from the real disk.
+    /// Files removed from the overlay but still on the real disk.
     removed: Vec<(String, Arc<Mutex<Contents>>)>,
-    /// How many files were created.
+    /// Number of files created.
     created: u64,
 }
 
 struct Contents {
     real: File,
-    /// Where the real file is.
+    /// Current path of the backing file.
     path: String,
-    /// Pages that were written to since the last sync.
+    /// Pages modified since the last sync.
     pages: BTreeMap<u64, Box<[u8; PAGE]>>,
     length: u64,
 }
 
 impl LossyOverlay {
-    /// The folder `root`, which need not exist yet.
+    /// Creates an overlay on `root`, which need not exist yet.
     pub(crate) fn new(root: impl Into<PathBuf>) -> LossyOverlay {
         LossyOverlay { real: RealFiles::new(root), memory: Arc::default() }
     }
 
-    /// The state of memory, with the files of `folder` in it.
+    /// Locks the state and loads the files of `dir` if necessary.
     fn look_into(&self, folder: &str) -> io::Result<MutexGuard<'_, UnsyncedFolderState>> {
         let mut memory = self.memory();
         if !memory.folders.contains(folder) {
             for name in self.real.list(folder)? {
                 let path = if folder.is_empty() { name } else { format!("{folder}/{name}") };
-                // Folders cannot be opened for writing, and are not files.
+                // This skips directories, which cannot be opened for writing.
                 if let Ok(real) = self.real.open(&path) {
                     let contents = Contents::of(real, path.clone())?;
                     memory.files.insert(path, Arc::new(Mutex::new(contents)));
@@ -71,14 +70,14 @@ impl LossyOverlay {
     }
 
     fn memory(&self) -> MutexGuard<'_, UnsyncedFolderState> {
-        self.memory.lock().expect("the lossy disk is sound")
+        self.memory.lock().expect("lock poisoned")
     }
 
-    /// Where the next created file waits for its name.
+    /// Returns the path that backs a new file until its directory is synced.
     fn scratch(&self, memory: &mut UnsyncedFolderState) -> io::Result<String> {
         if memory.created == 0 {
             self.real.create_dir(SCRATCH)?;
-            // What an earlier process left there had no name that would have lasted.
+            // Remove files that a previous process created but never made durable.
             for name in self.real.list(SCRATCH)? {
                 self.real.remove(&format!("{SCRATCH}/{name}"))?;
             }
@@ -115,7 +114,7 @@ impl FileSystem for LossyOverlay {
         let here = |path: &&String| folder_of(path) == folder;
         let name = |path: &String| path.rsplit('/').next().unwrap_or(path).to_owned();
         let mut names: SmallSet<String> = memory.files.keys().filter(here).map(name).collect();
-        // Folders are where they are.
+        // Subdirectories bypass the overlay.
         for name in self.real.list(folder)? {
             let path = if folder.is_empty() { name.clone() } else { format!("{folder}/{name}") };
             if name != SCRATCH && self.real.list(&path).is_ok() {
@@ -148,7 +147,7 @@ impl FileSystem for LossyOverlay {
     fn sync_dir(&self, folder: &str) -> io::Result<()> {
         let mut memory = self.look_into(folder)?;
         let here = |path: &str| folder_of(path) == folder;
-        // Each file to its name, one whose name is still another's after that one.
+        // Move each file to its final path, after any file that still occupies that path.
         let mut homeless: Vec<String> = Vec::new();
         for (path, contents) in memory.files.iter().filter(|(path, _)| here(path)) {
             if lock(contents).path != *path {
@@ -163,7 +162,7 @@ impl FileSystem for LossyOverlay {
             self.real.rename(&contents.path, &path)?;
             contents.path = path;
         }
-        // Then what was removed, unless another file has its name by now.
+        // Apply removals, unless another file now occupies the path.
         let (gone, elsewhere) = std::mem::take(&mut memory.removed).into_iter().partition(|(path, _)| here(path));
         memory.removed = elsewhere;
         let gone: Vec<(String, Arc<Mutex<Contents>>)> = gone;
@@ -199,7 +198,7 @@ struct LossyFile {
 }
 
 fn lock(contents: &Arc<Mutex<Contents>>) -> MutexGuard<'_, Contents> {
-    contents.lock().expect("the lossy disk is sound")
+    contents.lock().expect("lock poisoned")
 }
 
 impl DiskFile for LossyFile {
@@ -250,7 +249,7 @@ impl Contents {
                 }
                 self.pages.insert(page, bytes);
             }
-            let bytes = self.pages.get_mut(&page).expect("it was put there");
+            let bytes = self.pages.get_mut(&page).expect("page was just inserted");
             bytes[within..within + part.len()].copy_from_slice(&data[part]);
         }
         self.length = self.length.max(offset + data.len() as u64);
@@ -269,7 +268,7 @@ impl Contents {
     }
 }
 
-/// The pages that `length` bytes at `offset` touch: each page's number, where in it they begin, and which of the bytes they are.
+/// Splits `length` bytes at `offset` into `(page number, offset in page, range in buffer)` tuples.
 fn pages(offset: u64, length: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
     let mut done = 0;
     std::iter::from_fn(move || {

@@ -3,7 +3,7 @@
 use super::File;
 use std::io;
 
-/// Writes what the file holds there once more.
+/// Rewrites `from..end` with its current contents.
 pub fn write_again(file: &File, from: u64, end: u64) -> io::Result<()> {
     let mut buffer = vec![0; 1 << 16];
     let mut offset = from;
@@ -19,7 +19,7 @@ pub fn write_again(file: &File, from: u64, end: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes zeros over what the file holds there.
+/// Overwrites `from..end` with zeros.
 pub fn write_zeros(file: &File, from: u64, end: u64) -> io::Result<()> {
     let zeros = vec![0; 1 << 16];
     let mut offset = from;

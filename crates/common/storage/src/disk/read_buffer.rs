@@ -1,11 +1,11 @@
-//! Reads a file from front to back, a megabyte at a time.
+//! Buffered sequential file reads.
 
 use crate::disk::File;
 use std::io;
 
 const BYTES: u64 = 1 << 20;
 
-/// A part of a file, in memory.
+/// An in-memory window into a file.
 pub struct ReadBuffer<'a> {
     file: &'a File,
     start: u64,
@@ -19,12 +19,12 @@ impl<'a> ReadBuffer<'a> {
         ReadBuffer::of(file, length.min(BYTES) as usize)
     }
 
-    /// A window that reads `size` bytes at a time.
+    /// Creates a buffer that reads `size` bytes at a time.
     pub fn of(file: &'a File, size: usize) -> ReadBuffer<'a> {
         ReadBuffer { file, start: 0, filled: 0, buffer: vec![0; size] }
     }
 
-    /// The `length` bytes at `offset`; fewer at the end of the file.
+    /// Returns `length` bytes at `offset`, or fewer at EOF.
     pub fn at(&mut self, offset: u64, length: usize) -> io::Result<&[u8]> {
         let end = self.start + self.filled as u64;
         if offset < self.start || offset + length as u64 > end {
@@ -38,7 +38,7 @@ impl<'a> ReadBuffer<'a> {
         Ok(&self.buffer[from..self.filled.min(from + length)])
     }
 
-    /// The byte at `offset`, wherever that is; the window stays where it is.
+    /// Reads one byte at `offset` without moving the window.
     pub fn byte(&self, offset: u64) -> io::Result<Option<u8>> {
         let mut byte = [0];
         Ok((self.file.read_at(offset, &mut byte)? == 1).then_some(byte[0]))

@@ -1,4 +1,4 @@
-//! The operating system's files.
+//! The file system implementation backed by the OS.
 
 use super::access::FileAccess;
 use super::{Disk, DiskFile, FileSystem, Lock};
@@ -13,31 +13,31 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How long a file descriptor is waited for.
+/// Maximum time to wait for a free file descriptor.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A folder of the operating system.
+/// An OS directory.
 #[derive(Clone, Debug)]
 pub(crate) struct RealFiles {
     root: Arc<Path>,
     access: FileAccess,
-    /// Where people would look for what is here.
+    /// The root path shown in messages.
     known_as: Arc<Path>,
 }
 
 impl RealFiles {
-    /// The folder `root`, which need not exist yet. Who may read what is made in it is left to the umask.
+    /// `root` need not exist yet. The umask determines the permissions of new files.
     pub(crate) fn new(root: impl Into<PathBuf>) -> RealFiles {
         let root: Arc<Path> = root.into().into();
         RealFiles { known_as: root.clone(), root, access: FileAccess::Umask }
     }
 
-    /// The folder `root`, which need not exist yet. What is made in it is for its owner alone.
+    /// Like [`RealFiles::new`], but new files and directories are accessible only to their owner.
     pub(crate) fn private(root: impl Into<PathBuf>) -> RealFiles {
         RealFiles { access: FileAccess::Owner, ..RealFiles::new(root) }
     }
 
-    /// The same, for a copy of what is in `original`: its files go by the names that they have there.
+    /// Like [`RealFiles::private`], for a copy of `original`. Messages show the original paths.
     pub(crate) fn copy(root: &Path, original: &Path) -> RealFiles {
         RealFiles { known_as: original.into(), ..RealFiles::private(root) }
     }
@@ -52,13 +52,13 @@ impl RealFiles {
 pub struct FileLock(File);
 
 impl FileLock {
-    /// Locks a file or folder that nobody else has locked.
+    /// Tries to take an exclusive lock on a file or directory.
     pub fn exclusive(file: File) -> Result<FileLock, TryLockError> {
         file.try_lock()?;
         Ok(FileLock(file))
     }
 
-    /// Keeps others from [`FileLock::exclusive`] alone.
+    /// Tries to take a shared lock, which conflicts only with [`FileLock::exclusive`].
     pub fn shared(file: File) -> Result<FileLock, TryLockError> {
         file.try_lock_shared()?;
         Ok(FileLock(file))
@@ -67,7 +67,7 @@ impl FileLock {
 
 impl Drop for FileLock {
     fn drop(&mut self) {
-        // Closing the file is not enough: a process that another thread is just starting has it open, too, until it runs its program.
+        // Closing is not enough: a child forked by another thread shares the descriptor until it calls exec.
         let _ = self.0.unlock();
     }
 }
@@ -101,7 +101,7 @@ impl FileSystem for RealFiles {
     }
 
     fn link(&self, from: &str, to: &str) -> io::Result<()> {
-        // Not every file system gives a file two names.
+        // Not every file system supports hard links.
         fs::hard_link(self.path(from), self.path(to)).or_else(|_| super::copy(self, from, to))
     }
 
@@ -114,7 +114,7 @@ impl FileSystem for RealFiles {
         let missing: Vec<&Path> =
             path.ancestors().take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists()).collect();
         self.access.create_folder(&path, &missing)?;
-        // A caller that syncs files in the folder expects the folder itself to survive a power failure.
+        // A caller that syncs files in the directory expects the directory itself to survive a power failure.
         for created in missing {
             let parent = created.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
             sync_folder(parent)?;
@@ -155,10 +155,10 @@ fn sync_folder(path: &Path) -> io::Result<()> {
     patiently(|| File::open(path))?.sync_all()
 }
 
-/// Opens something, once there is a file descriptor for it: connections may have taken all of them for a moment, and that is no reason
-/// to stop. Nothing has happened on the disk when one is missing.
+/// Retries `open` while file descriptors are exhausted, so that a burst of connections does not stop the member. Retrying is safe
+/// because such a failure has no effect on the disk.
 fn patiently<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    // The same numbers on all systems that Rust's library knows as unix.
+    // These values are the same on all of Rust's Unix targets.
     const ENFILE: i32 = 23;
     const EMFILE: i32 = 24;
     let begin = Instant::now();
@@ -230,11 +230,11 @@ impl DiskFile for File {
     }
 
     fn written(&self, offset: u64) -> io::Result<Range<u64>> {
-        // Nobody reads or writes where the file's cursor is.
+        // Seeking is safe because all reads and writes are positional.
         match seek(self, SeekFrom::Data(offset)) {
             Ok(start) => Ok(start..seek(self, SeekFrom::Hole(start))?),
             Err(Errno::NXIO) => Ok(offset..offset),
-            // Not every file system knows.
+            // Not every file system supports `SEEK_DATA`.
             Err(_) => Ok(offset..DiskFile::len(self)?.max(offset)),
         }
     }
@@ -251,16 +251,16 @@ mod tests {
             left -= 1;
             if left > 0 { Err(io::Error::from_raw_os_error(24)) } else { Ok(left) }
         });
-        assert_eq!(opened.expect("the third time"), 0);
+        assert_eq!(opened.expect("third attempt succeeds"), 0);
         let refused = patiently(|| -> io::Result<()> { Err(io::ErrorKind::NotFound.into()) });
-        assert_eq!(refused.expect_err("what fails otherwise fails at once").kind(), io::ErrorKind::NotFound);
+        assert_eq!(refused.expect_err("other errors are not retried").kind(), io::ErrorKind::NotFound);
     }
 
     #[test]
     fn more_slices_are_written_than_one_call_takes() {
-        let file = tempfile::tempfile().expect("a temporary file");
+        let file = tempfile::tempfile().expect("create temp file");
         let data: Vec<u8> = (0..15_000).map(|number| (number % 251) as u8).collect();
-        DiskFile::write_vectored_at(&file, 7, &data.chunks(3).collect::<Vec<_>>()).expect("written");
+        DiskFile::write_vectored_at(&file, 7, &data.chunks(3).collect::<Vec<_>>()).expect("write");
         let mut read = vec![0; data.len() + 1];
         assert_eq!(DiskFile::read_at(&file, 7, &mut read).expect("read"), data.len());
         assert_eq!(read[..data.len()], data);
@@ -269,43 +269,43 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_vectored_write_says_that_the_disk_is_full() {
-        let full = OpenOptions::new().write(true).open("/dev/full").expect("every Linux has it");
-        let refused = DiskFile::write_vectored_at(&full, 0, &[b"head", b"entry"]).expect_err("it takes nothing");
+        let full = OpenOptions::new().write(true).open("/dev/full").expect("open /dev/full");
+        let refused = DiskFile::write_vectored_at(&full, 0, &[b"head", b"entry"]).expect_err("writes to /dev/full fail");
         assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
     }
 
     #[test]
     fn what_was_written_is_found_behind_a_hole() {
-        let file = tempfile::tempfile().expect("a temporary file");
-        DiskFile::write_at(&file, 0, b"head").and_then(|()| DiskFile::write_at(&file, (8 << 20) - 1, b"end")).expect("written");
+        let file = tempfile::tempfile().expect("create temp file");
+        DiskFile::write_at(&file, 0, b"head").and_then(|()| DiskFile::write_at(&file, (8 << 20) - 1, b"end")).expect("write");
         let length = (8 << 20) + 2;
-        // A file system without holes has written all of it.
-        let head = file.written(0).expect("it is known");
+        // A file system without sparse files reports a single range.
+        let head = file.written(0).expect("find data range");
         assert!(head.start == 0 && (4..=length).contains(&head.end), "{head:?}");
         if head.end < length {
-            let end = file.written(head.end).expect("it is known");
+            let end = file.written(head.end).expect("find data range");
             assert!((head.end..8 << 20).contains(&end.start) && end.end == length, "{end:?}");
         }
-        assert!(file.written(length).expect("it is known").is_empty());
+        assert!(file.written(length).expect("find data range").is_empty());
     }
 
     #[test]
     fn a_folder_is_made_with_all_above_it() {
-        let root = tempfile::tempdir().expect("the temporary folder can be written");
+        let root = tempfile::tempdir().expect("create temp dir");
         let disk = RealFiles::new(root.path().join("a/b"));
-        disk.create_dir("").and_then(|()| disk.create_dir("c/d")).and_then(|()| disk.create_dir("c/d")).expect("they are made");
+        disk.create_dir("").and_then(|()| disk.create_dir("c/d")).and_then(|()| disk.create_dir("c/d")).expect("create directories");
         assert!(root.path().join("a/b/c/d").is_dir());
     }
 
     #[test]
     fn a_lock_ends_though_a_process_that_is_just_starting_has_the_file_open() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let disk = RealFiles::new(folder.path());
-        let lock = FileLock::exclusive(File::create(folder.path().join("lock")).expect("a file")).expect("nobody has it");
-        let inherited = lock.0.try_clone().expect("a second descriptor");
+        let lock = FileLock::exclusive(File::create(folder.path().join("lock")).expect("create file")).expect("lock");
+        let inherited = lock.0.try_clone().expect("duplicate descriptor");
         assert_eq!(disk.lock("lock").err().map(|error| error.kind()), Some(io::ErrorKind::WouldBlock));
         drop(lock);
-        disk.lock("lock").expect("it is free");
+        disk.lock("lock").expect("lock was released");
         drop(inherited);
     }
 }

@@ -1,14 +1,15 @@
-//! Removes the start of the log once its entries are durable elsewhere.
+//! Removes a prefix of the log once its entries are durable elsewhere.
 //!
 //! ```text
-//!   cut            0005 │ 0006 │ 0007 │ 0008 …    the log begins with 0008; the files before it stay
-//!   remove_next           0006 │ 0007 │ 0008 …    one file, one sync of the folder
+//!   compact        0005 │ 0006 │ 0007 │ 0008 …    the log starts at 0008; earlier files remain
+//!   remove_next           0006 │ 0007 │ 0008 …    one unlink, one directory sync
 //!   remove_next                  0007 │ 0008 …
 //! ```
 //!
-//! Each removal is synced before the next one, since a crash must not leave an earlier segment where a later one is gone. With many segments in a
-//! slow folder that takes seconds, and a leader that writes nothing for so long is one no more. So a cut removes nothing itself: the log's thread
-//! removes one segment at a time, between writes. A start after a crash in between finds a log that begins earlier, which the next cut makes up for.
+//! Each removal is synced before the next, because a crash must not leave a gap between segments. With many segments on a slow
+//! disk this takes seconds, and a leader that cannot write for that long loses leadership. Compaction therefore only queues the
+//! segments, and the WAL thread removes them one at a time between writes. After a crash the log may start earlier than it did;
+//! the next compaction corrects that.
 
 use super::Log;
 use super::segment::{self, FOLDER, Segment};
@@ -35,30 +36,30 @@ impl DurablePosition {
 }
 
 impl Log {
-    /// Cuts off whole segments whose entries all have an index of at most `upto`, which may not be above `covered`. Their
-    /// files go with [`Log::remove_next`].
+    /// Drops the segments whose entries are all at or below index `upto`, which must not exceed `covered`. [`Log::remove_next`]
+    /// deletes their files.
     pub fn cut_below(&mut self, upto: u64, covered: &DurablePosition) -> Result<(), Fault> {
         let durable = covered.position().index;
-        assert!(upto <= durable, "the log is never cut above what is durable elsewhere: {upto} > {durable}");
+        assert!(upto <= durable, "cannot compact past the durable position: {upto} > {durable}");
         let keep = self.segments.iter().rposition(|segment| segment.base.index <= upto).unwrap_or(0);
         if keep == 0 {
             return Ok(());
         }
-        // The segment that the log will begin with carries the promise, so it has to be durable first.
+        // The new first segment carries the hard state, so it must be durable first.
         self.sync()?;
         let Segment { number, base, .. } = self.segments[keep];
         self.history.cut(base);
-        self.index.lock().expect("the index is sound").cut(base.index, number);
+        self.index.lock().expect("index lock poisoned").cut(base.index, number);
         self.cut_off.extend(self.segments.drain(..keep).map(|gone| gone.number));
         Ok(())
     }
 
-    /// How many segments were cut off whose files are still there.
+    /// Number of compacted segments whose files await removal.
     pub fn to_remove(&self) -> usize {
         self.cut_off.len()
     }
 
-    /// Removes the file of one segment that was cut off, durably. Does nothing if there is none.
+    /// Durably removes the oldest compacted segment file, if any.
     pub fn remove_next(&mut self) -> Result<(), Fault> {
         self.unless_failed(|log| {
             let Some(number) = log.cut_off.pop_front() else { return Ok(()) };

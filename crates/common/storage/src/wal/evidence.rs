@@ -1,45 +1,45 @@
-//! Distinguishes a torn tail from damage.
+//! Distinguishes a torn tail from corruption.
 //!
-//! Where the records end, or seem to, one question decides: was the record that should stand here ever durable? Nothing at this place
-//! can tell, but whatever was written later says up to which record the log was durable *then*:
+//! When the next record is unreadable, recovery must determine whether it was ever durable. Later records reveal this, because
+//! each one stores the last record that was durable when it was written:
 //!
 //! ```text
 //!        records    │ 17 │ 18 │ ?? │ 20 │ 21 │ 0000…
-//!        synced     │ 15 │ 15 │    │ 18 │ 18 │            nobody says that 19 was durable: torn, cut here
-//!        synced     │ 15 │ 15 │    │ 18 │ 20 │            21 says that 20 was, so 19 was, too: damage
+//!        synced     │ 15 │ 15 │    │ 18 │ 18 │            no proof that 19 was durable: torn tail, truncate
+//!        synced     │ 15 │ 15 │    │ 18 │ 20 │            21 proves that 20, and thus 19, was durable: corruption
 //! ```
 //!
-//! So everything behind the place is searched for records, marks and headers that are whole. After each sync the log also
-//! leaves a mark in the next sector, so that the last records of a log at rest have a witness that does not share their sector.
+//! Recovery therefore scans the rest of the log for valid records, sync marks and headers. A sync mark is written to the next
+//! sector after each sync, so even the last records of an idle log have a proof of durability outside their own sector.
 //!
-//! What cannot be told apart: damage to the very last records that were synced, if power failed before anything later (the next
-//! batch, or the mark) reached the disk. It looks like a tail that was torn.
+//! Limitation: corruption of the last synced records looks like a torn tail if power failed before the next batch or the sync
+//! mark reached the disk.
 
 use super::record::{ALIGN, ChecksumSeed, RECORD_HEADER, RecordHead};
 use crate::disk::{File, ReadBuffer};
 use std::io;
 use std::ops::RangeInclusive;
 
-/// Bytes looked at together.
+/// Bytes scanned per read.
 const STRIDE: usize = 64 << 10;
 
-/// More than all segments behind any place hold.
+/// Upper bound on the total size of the remaining segments.
 const MOST_BYTES: u64 = 1 << 40;
 
 /// The result of scanning a segment after a given offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct TailScan {
-    /// The highest record that something whole says was durable; 0 if nothing says anything.
+    /// The highest record number proven durable, or 0 if there is no proof.
     pub(super) synced: u64,
-    /// Behind the last byte that is neither zero nor part of the mark that says that everything up to the place was durable.
+    /// End offset of the last nonzero data, ignoring the sync mark that covers the valid records.
     pub(super) end: u64,
 }
 
-/// Searches the bytes of a segment from `from` on, where record number `next` should stand but does not. Stops early once it is
-/// known to have been durable.
+/// Scans a segment from offset `from`, where record `next` was expected but not found. Stops early on proof that the record was
+/// durable.
 pub(super) fn search(file: &File, seed: ChecksumSeed, from: u64, length: u64, next: u64) -> io::Result<TailScan> {
     let mut evidence = TailScan { synced: 0, end: from };
-    // Records take room: nothing behind this place can have a higher number.
+    // The minimum record size bounds the highest plausible record number.
     let highest = next.saturating_add(MOST_BYTES / RECORD_HEADER as u64);
     let (mut strides, mut records) = (ReadBuffer::new(file, length), ReadBuffer::new(file, length));
     let mut at = from.next_multiple_of(ALIGN);
@@ -76,7 +76,7 @@ pub(super) fn search(file: &File, seed: ChecksumSeed, from: u64, length: u64, ne
     Ok(evidence)
 }
 
-/// The head of the whole record or mark at `offset`, if there is one.
+/// Returns the header of the valid record or sync mark at `offset`, if any.
 fn record_at(
     window: &mut ReadBuffer<'_>,
     seed: ChecksumSeed,
@@ -87,7 +87,7 @@ fn record_at(
     let Some(head) = RecordHead::decode(window.at(offset, RECORD_HEADER)?) else {
         return Ok(None);
     };
-    // Cheap, and hardly ever true of other bytes: what comes next reads all of the record.
+    // These cheap checks reject almost all garbage before the full record is read.
     if !numbers.contains(&head.number) || head.synced >= head.number || head.size() > length - offset {
         return Ok(None);
     }

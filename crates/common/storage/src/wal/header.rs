@@ -1,38 +1,38 @@
-//! The first sector of a segment.
+//! The segment header, which occupies the first sector.
 //!
 //! ```text
-//!    0 ┌──────────────────┬─────────┬──────────┐
-//!      │ magic            │ format  │ checksum │   checksum: CRC-32C of the sector without these four bytes
-//!   16 ├──────────────────┴─────────┴──────────┤
-//!      │ identity: whose log                   │
-//!   32 ├──────────────────┬────────────────────┤
-//!      │ segment          │ first              │   this segment's number; the number of its first record
-//!   48 ├──────────────────┼────────────────────┤
-//!      │ synced           │ base.epoch         │   the last record known to be durable when this was written;
-//!   64 ├──────────────────┼────────────────────┤   base: the entry before the segment's first
-//!      │ base.index       │ promise.epoch      │
-//!   80 ├──────────────────┼────────────────────┤   the promise in force at the segment's beginning
-//!      │ promise.current  │ promise.committed  │
-//!   96 ├──────────────────┼────────────────────┤
-//!      │ promise.vote     │ flags              │   1: there is a vote   2: nothing before this segment counts
-//!  112 ├──────────────────┴────────────────────┤
-//!      │ zeros                                 │
-//!  512 └───────────────────────────────────────┘   numbers are little-endian
+//!    0 ┌────────────────────┬──────────┬───────────┐
+//!      │ magic              │ format   │ checksum  │   checksum: CRC-32C of the sector without these four bytes
+//!   16 ├────────────────────┴──────────┴───────────┤
+//!      │ identity                                  │   the member that owns the log
+//!   32 ├────────────────────┬──────────────────────┤
+//!      │ segment            │ first                │   segment number; number of its first record
+//!   48 ├────────────────────┼──────────────────────┤
+//!      │ synced             │ base.epoch           │   synced: the last record known to be durable at write time
+//!   64 ├────────────────────┼──────────────────────┤   base: the last entry before this segment
+//!      │ base.index         │ hard_state.epoch     │
+//!   80 ├────────────────────┼──────────────────────┤   the hard state at the start of the segment
+//!      │ hard_state.current │ hard_state.committed │
+//!   96 ├────────────────────┼──────────────────────┤
+//!      │ hard_state.vote    │ flags                │   1: vote is set   2: earlier segments are obsolete
+//!  112 ├────────────────────┴──────────────────────┤
+//!      │ zeros                                     │
+//!  512 └───────────────────────────────────────────┘   integers are little-endian
 //! ```
 //!
-//! Magic, format and checksum have the same offsets in every format, so that a later format can be distinguished from damage.
+//! Magic, format and checksum have the same offsets in every format, so a newer format can be distinguished from corruption.
 
 use crate::identity::Identity;
 use bytes::{Buf, BufMut};
 use consensus::{NodeId, Position, Promise};
 
-/// The smallest piece that a disk writes whole.
+/// Size of an atomic disk write.
 pub(super) const SECTOR: usize = 512;
 
-/// The header takes a sector of its own, and records begin behind it.
+/// Size of the segment header, and thus the offset of the first record.
 pub(super) const HEADER: u64 = SECTOR as u64;
 
-/// The only format so far.
+/// The current format version.
 pub(super) const FORMAT: u32 = 1;
 
 const MAGIC: [u8; 8] = *b"QUORLOG\n";
@@ -42,35 +42,34 @@ const FRESH: u64 = 2;
 /// The header of a segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Header {
-    /// Whose log it is.
+    /// The member that owns the log.
     pub(super) identity: Identity,
     /// The segment's number; segments are numbered without gaps.
     pub(super) segment: u64,
-    /// The number of the segment's first record; records are numbered through all segments, without gaps, from 1.
+    /// Number of the segment's first record. Record numbers start at 1 and are contiguous across segments.
     pub(super) first: u64,
     /// Number of the last record known to be durable when the segment was created.
     pub(super) synced: u64,
     /// The last entry before this segment.
     pub(super) base: Position,
-    /// The promise in force.
+    /// The hard state at the start of the segment.
     pub(super) promise: Promise,
-    /// Whether the log begins here anew: segments before it are void.
+    /// Whether the log was reset at this segment, making all earlier segments obsolete.
     pub(super) fresh: bool,
 }
 
 /// The result of parsing a file's first sector.
 #[derive(Debug)]
 pub(super) enum FirstSector {
-    /// A header.
     Header(Header),
-    /// A header in a format that this version does not know.
+    /// A header with an unsupported format version.
     Later(u32),
-    /// Not a header: torn or damaged.
+    /// A torn or corrupt header.
     Bad,
 }
 
 impl Header {
-    /// Appends the sector.
+    /// Appends the encoded sector to `buffer`.
     pub(super) fn encode(&self, buffer: &mut Vec<u8>) {
         let start = buffer.len();
         buffer.put_slice(&MAGIC);
@@ -96,7 +95,6 @@ impl Header {
         buffer[start + 12..start + 16].copy_from_slice(&checksum.to_le_bytes());
     }
 
-    /// Reads the sector.
     pub(super) fn decode(sector: &[u8]) -> FirstSector {
         if sector.len() < SECTOR || sector[..8] != MAGIC {
             return FirstSector::Bad;

@@ -2,19 +2,19 @@
 
 use consensus::Position;
 
-/// The epochs of a log's entries, as runs.
+/// The run-length encoded epochs of a log's entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct EpochHistory {
-    /// What the log begins after.
+    /// The position preceding the first entry.
     base: Position,
-    /// (First index, epoch) of each run of entries of one epoch, in order of index.
+    /// `(first index, epoch)` of each run, in index order.
     runs: Vec<(u64, u64)>,
-    /// Index of the last entry; the base's without entries.
+    /// Index of the last entry, or of the base if the log is empty.
     last: u64,
 }
 
 impl EpochHistory {
-    /// A log without entries.
+    /// Creates an empty history that starts after `base`.
     pub(super) fn after(base: Position) -> EpochHistory {
         EpochHistory { base, runs: Vec::new(), last: base.index }
     }
@@ -27,15 +27,15 @@ impl EpochHistory {
         &self.runs
     }
 
-    /// The last entry; the base without entries.
+    /// The last entry, or the base if the log is empty.
     pub(super) fn last(&self) -> Position {
         let epoch = self.runs.last().map_or(self.base.epoch, |run| run.1);
         Position { epoch, index: self.last }
     }
 
-    /// Whether this log holds `position`, or begins after it.
+    /// Whether `position` is an entry in the log or its base.
     pub(super) fn holds(&self, position: Position) -> bool {
-        // The most frequent question: what is to be appended follows the last entry.
+        // Fast path: most appends follow the last entry.
         if position.index == self.last {
             return position == self.last();
         }
@@ -46,9 +46,9 @@ impl EpochHistory {
         position.index <= self.last && run > 0 && self.runs[run - 1].1 == position.epoch
     }
 
-    /// Cuts off what follows `after`, which the log must hold.
+    /// Discards the entries following `after`, which the log must contain.
     pub(super) fn truncate(&mut self, after: Position) {
-        debug_assert!(self.holds(after), "the log does not hold {after}");
+        debug_assert!(self.holds(after), "log does not contain {after}");
         if after.index < self.last {
             self.runs.truncate(self.runs.partition_point(|run| run.0 <= after.index));
             self.last = after.index;
@@ -57,16 +57,16 @@ impl EpochHistory {
 
     /// Appends one entry.
     pub(super) fn push(&mut self, position: Position) {
-        assert_eq!(position.index, self.last + 1, "entries follow each other without gaps");
+        assert_eq!(position.index, self.last + 1, "entries must be contiguous");
         if self.runs.last().is_none_or(|run| run.1 != position.epoch) {
             self.runs.push((position.index, position.epoch));
         }
         self.last = position.index;
     }
 
-    /// What is at or before `base` is not held any more. The log must hold `base`.
+    /// Discards the entries up to and including `base`, which the log must contain.
     pub(super) fn cut(&mut self, base: Position) {
-        debug_assert!(self.holds(base), "the log does not hold {base}");
+        debug_assert!(self.holds(base), "log does not contain {base}");
         let run = self.runs.partition_point(|run| run.0 <= base.index);
         if run > 0 {
             self.runs.drain(..run - 1);

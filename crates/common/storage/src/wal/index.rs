@@ -5,10 +5,10 @@ use consensus::SmallMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// At most about so many bytes of records lie between two points.
+/// Approximate maximum distance between two index points.
 pub(super) const POINT_BYTES: u64 = 16 << 10;
 
-/// An index point: the records from here on hold the entries from `first` up to the next point's.
+/// Locates the records that contain the entries from `first` up to the next point.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct IndexPoint {
     pub(super) first: u64,
@@ -16,35 +16,35 @@ pub(super) struct IndexPoint {
     pub(super) offset: u64,
 }
 
-/// The points of a log, and the files that they point into.
+/// The index points of a log and the segment files that they refer to.
 ///
-/// A truncation always begins a new point. So a reader that starts at one point and stops at the next point's first entry sees each valid entry
-/// before any entry that was written over it.
+/// A truncation always starts a new point. A reader that starts at one point and stops at the next point's first entry therefore
+/// never returns a truncated entry.
 #[derive(Debug)]
 pub(super) struct Index<F = File> {
     base: u64,
     last: u64,
     segments: SmallMap<u64, Arc<F>>,
     points: VecDeque<IndexPoint>,
-    /// Whether the next append begins a point wherever it stands.
+    /// Whether the next append must start a new point.
     begin: bool,
 }
 
-/// A stretch of records to read: where it begins, its file, and the last entry to take from it.
+/// A run of records to read: its start, its file, and the last entry index to return from it.
 pub(super) type RecordsToRead<F> = (IndexPoint, Arc<F>, u64);
 
 impl<F> Index<F> {
-    /// The index of a log without entries.
+    /// Creates an empty index that starts after `base`.
     pub(super) fn after(base: u64) -> Index<F> {
         Index { base, last: base, segments: SmallMap::new(), points: VecDeque::new(), begin: true }
     }
 
-    /// A segment from which entries can be read from now on.
+    /// Makes a segment available to readers.
     pub(super) fn add_segment(&mut self, number: u64, file: Arc<F>) {
         self.segments.insert(number, file);
     }
 
-    /// A record was written: what was held after entry `after` is cut off, and `count` entries follow it.
+    /// Indexes a record that truncates the log after index `after` and appends `count` entries.
     pub(super) fn append(&mut self, segment: u64, offset: u64, after: u64, count: u64) {
         if after < self.last {
             self.points.truncate(self.points.partition_point(|point| point.first <= after));
@@ -52,7 +52,7 @@ impl<F> Index<F> {
             self.last = after;
             self.base = self.base.min(after);
         }
-        debug_assert_eq!(after, self.last, "entries follow each other without gaps");
+        debug_assert_eq!(after, self.last, "entries must be contiguous");
         if count == 0 {
             return;
         }
@@ -64,7 +64,7 @@ impl<F> Index<F> {
         self.last = after + count;
     }
 
-    /// Entries up to `base` and segments before `segment` are gone.
+    /// Drops the entries up to `base` and the segments before `segment`.
     pub(super) fn cut(&mut self, base: u64, segment: u64) {
         self.segments.retain(|&number, _| number >= segment);
         while self.points.front().is_some_and(|point| point.segment < segment) {
@@ -73,12 +73,13 @@ impl<F> Index<F> {
         self.base = base;
     }
 
-    /// The log begins anew after `base`, in a segment that is yet to be added.
+    /// Resets the index to start after `base`. The caller must add the new segment.
     pub(super) fn reset(&mut self, base: u64) {
         *self = Index::after(base);
     }
 
-    /// How to read the entries from `first` to `last`, or those of them that come first. Empty if `first` is not held.
+    /// Plans a read of `first..=last`, or of the prefix that `points` index points cover. The plan is empty if `first` is not in
+    /// the log.
     pub(super) fn plan(&self, first: u64, last: u64, points: usize) -> Vec<RecordsToRead<F>> {
         let mut plan = Vec::new();
         let last = last.min(self.last);

@@ -11,13 +11,13 @@ use consensus::Entry;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-/// Bytes read at a time: little more than the stretch between two points of the index.
+/// Read buffer size, enough to cover the distance between two index points.
 const WINDOW: usize = 2 * POINT_BYTES as usize;
 
-/// Reads entries from the log, also while it is being written. Clones read the same log.
+/// A cloneable handle that reads entries concurrently with the writer.
 ///
-/// What is read was written, synced or not, and its checksums are right. It is what the log said at one moment of the call: entries
-/// that were cut off before the call are never returned.
+/// Reads verify checksums and include unsynced entries. Each result reflects the log at a single instant during the call, so
+/// entries removed before the call are never returned.
 pub struct LogReader {
     disk: Disk,
     identity: Identity,
@@ -35,17 +35,17 @@ impl LogReader {
         LogReader { disk, identity, index }
     }
 
-    /// The entries from index `first` to index `last`, a run without gaps from `first` on, cut short before `budget` bytes of data
-    /// are exceeded but not before the first entry. Empty if the log does not hold `first`.
+    /// Reads the longest prefix of `first..=last` whose data fits in `budget` bytes, but at least one entry. The result is empty
+    /// if `first` is not in the log.
     ///
     /// # Errors
     ///
-    /// The disk failed, or gave back other bytes than were written ([`io::ErrorKind::InvalidData`]).
+    /// Fails on an I/O error or a corrupt record ([`io::ErrorKind::InvalidData`]).
     pub fn read(&self, first: u64, last: u64, budget: usize) -> Result<Vec<Entry>, Fault> {
         let points = budget / POINT_BYTES as usize + 2;
-        let plan = self.index.lock().expect("the index is sound").plan(first, last, points);
+        let plan = self.index.lock().expect("index lock poisoned").plan(first, last, points);
         let mut found = EntryCollector { entries: Vec::new(), next: first, left: budget, full: false };
-        // No bytes that the plan leads to are ever written over, so this is what the log said when it was made.
+        // The planned records are never overwritten, so the result reflects the log at planning time.
         for (point, file, upto) in &plan {
             let seed = ChecksumSeed::of(self.identity, point.segment);
             found.read(file, seed, point.offset, *upto).map_err(|source| {
@@ -69,14 +69,14 @@ struct EntryCollector {
 }
 
 impl EntryCollector {
-    /// Takes the entries up to `upto` from the records at `offset` and behind it.
+    /// Collects the entries up to index `upto` from the records starting at `offset`.
     fn read(&mut self, file: &File, seed: ChecksumSeed, mut offset: u64, upto: u64) -> io::Result<()> {
-        debug_assert!(offset >= HEADER, "records begin behind the header");
+        debug_assert!(offset >= HEADER, "offset is inside the segment header");
         let mut window = ReadBuffer::of(file, WINDOW);
         while self.next <= upto && !self.full {
             let head = RecordHead::decode(window.at(offset, RECORD_HEADER)?).ok_or_else(|| bad(offset))?;
             let size = usize::try_from(head.size()).map_err(|_| bad(offset))?;
-            // A head that rotted may name any length: a long record is read only if the file has so much.
+            // A corrupt header may claim any length, so check large records against the file size.
             if head.length == 0 || (size > WINDOW && offset + head.size() > file.len()?) {
                 return Err(bad(offset));
             }
@@ -91,7 +91,7 @@ impl EntryCollector {
         Ok(())
     }
 
-    /// Takes what is wanted from one record. `None` if it makes no sense.
+    /// Collects the requested entries from one record. Returns `None` if the payload is invalid.
     fn take(&mut self, payload: &[u8], upto: u64) -> Option<()> {
         let Some(append) = Payload::decode(payload)?.append else {
             return Some(());
@@ -120,5 +120,5 @@ impl EntryCollector {
 }
 
 fn bad(offset: u64) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("the record at byte {offset} is not what was written there"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("corrupt record at byte {offset}"))
 }

@@ -1,43 +1,43 @@
-//! A record of the log: a promise, a change of the entries, or both.
+//! WAL records. A record contains a hard state update, an append, or both.
 //!
 //! ```text
 //!    0 ┌──────────┬──────────┐
-//!      │ checksum │ length   │   CRC-32C of everything after it, seeded with identity, segment and offset;
-//!    8 ├──────────┴──────────┤   the payload's bytes
-//!      │ number              │   counts records through all segments
+//!      │ checksum │ length   │   checksum: CRC-32C of the rest, seeded with identity, segment and offset
+//!    8 ├──────────┴──────────┤   length: payload size in bytes
+//!      │ number              │   sequence number, contiguous across segments
 //!   16 ├─────────────────────┤
-//!      │ synced              │   the last record known to be durable when this one was written
+//!      │ synced              │   the last record known to be durable at write time
 //!   24 ├─────────────────────┤
 //!      │ payload             │
 //!      ├ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ┤
-//!      │ zeros               │   to the next multiple of 8
+//!      │ zeros               │   padding to a multiple of 8
 //!      └─────────────────────┘
 //!
 //!   payload:  flags u8  [epoch, current, committed, vote: u64 each]  [after.epoch u64, after.index u64, count u32, entry…]
 //!   entry:    epoch u64, kind u8, length u32, data
-//!   flags:    1 a promise follows   2 the promise has a vote   4 an append follows
+//!   flags:    1 has hard state   2 vote is set   4 has append
 //! ```
 //!
-//! The seed makes a record valid in one place of one member's log only: a record that the disk put elsewhere, or that was copied along in a client's
-//! value, is not taken for one.
+//! The seed binds a record to one location in one member's log. A misdirected write, or a record embedded in a client's value,
+//! fails the checksum.
 //!
-//! A *mark* is a record without a payload, whose number is the next record's. It says nothing but `synced`.
+//! A *sync mark* is a record without a payload that exists only to carry `synced`. It has the next record's number.
 
 use crate::identity::Identity;
 use bytes::{Buf, BufMut, Bytes};
 use consensus::{Entry, EntryKind, EntrySink, GatherBuffer, NodeId, Position, Promise};
 
-/// Bytes before the payload.
+/// Size of the record header.
 pub(super) const RECORD_HEADER: usize = 24;
 
-/// Records begin at multiples of this.
+/// Record alignment in bytes.
 pub(super) const ALIGN: u64 = 8;
 
 const PROMISE: u8 = 1;
 const VOTED: u8 = 2;
 const APPEND: u8 = 4;
 
-/// Bytes of an entry beside its data.
+/// Per-entry overhead in bytes.
 const ENTRY_HEADER: usize = 13;
 
 /// The seed of the checksums of a segment's records.
@@ -45,7 +45,6 @@ const ENTRY_HEADER: usize = 13;
 pub(super) struct ChecksumSeed(u32);
 
 impl ChecksumSeed {
-    /// For the records of one segment.
     pub(super) fn of(identity: Identity, segment: u64) -> ChecksumSeed {
         ChecksumSeed(crc32c::crc32c_append(crc32c::crc32c(&identity.0), &segment.to_le_bytes()))
     }
@@ -55,20 +54,20 @@ impl ChecksumSeed {
     }
 }
 
-/// The header of a possible record.
+/// An unverified record header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct RecordHead {
     checksum: u32,
-    /// Bytes of payload; 0 in a mark.
+    /// Payload size in bytes; 0 for a sync mark.
     pub(super) length: u32,
-    /// Its number.
+    /// The record's sequence number.
     pub(super) number: u64,
-    /// The last record known to be durable when it was written.
+    /// The last record known to be durable at write time.
     pub(super) synced: u64,
 }
 
 impl RecordHead {
-    /// What would be the head of a record that begins with these bytes. `None` if they are too few.
+    /// Decodes a header without verifying it. Returns `None` if `bytes` is too short.
     pub(super) fn decode(mut bytes: &[u8]) -> Option<RecordHead> {
         if bytes.len() < RECORD_HEADER {
             return None;
@@ -77,12 +76,12 @@ impl RecordHead {
         Some(RecordHead { checksum, length, number: bytes.get_u64_le(), synced: bytes.get_u64_le() })
     }
 
-    /// Bytes from the record's beginning to the next one's.
+    /// Total record size, including the header and padding.
     pub(super) fn size(&self) -> u64 {
         (RECORD_HEADER as u64 + u64::from(self.length)).next_multiple_of(ALIGN)
     }
 
-    /// Whether `record`, all [`RecordHead::size`] bytes of it, is what was written at `offset`.
+    /// Whether `record` has the full [`RecordHeader::size`] and a valid checksum for `offset`.
     pub(super) fn matches(&self, record: &[u8], seed: ChecksumSeed, offset: u64) -> bool {
         record.len() as u64 == self.size() && self.checksum == seed.checksum(offset, [&record[4..]])
     }
@@ -91,11 +90,10 @@ impl RecordHead {
 /// The location and sequence numbers of a record, for encoding.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecordContext {
-    /// The segment's seed.
     pub(super) seed: ChecksumSeed,
     /// The record's offset in the segment.
     pub(super) offset: u64,
-    /// Its number.
+    /// The record's sequence number.
     pub(super) number: u64,
     /// The last record known to be durable.
     pub(super) synced: u64,
@@ -122,7 +120,7 @@ pub(super) fn encode(
         if let Some((after, entries)) = append {
             buffer.put_u64_le(after.epoch);
             buffer.put_u64_le(after.index);
-            buffer.put_u32_le(u32::try_from(entries.len()).expect("a record holds few entries"));
+            buffer.put_u32_le(u32::try_from(entries.len()).expect("entry count fits in u32"));
             for entry in entries {
                 let buffer = out.own();
                 buffer.put_u64_le(entry.position.epoch);
@@ -130,14 +128,14 @@ pub(super) fn encode(
                     EntryKind::Command => 0,
                     EntryKind::Configuration => 1,
                 });
-                buffer.put_u32_le(u32::try_from(entry.data.len()).expect("an entry is far below 4 GiB"));
+                buffer.put_u32_le(u32::try_from(entry.data.len()).expect("entry length fits in u32"));
                 out.put_data(&entry.data);
             }
         }
     });
 }
 
-/// The bytes of a mark.
+/// Encodes a sync mark.
 pub(super) fn encode_mark(place: RecordContext) -> Vec<u8> {
     let mut out = GatherBuffer::default();
     frame(&mut out, place, |_| {});
@@ -152,14 +150,14 @@ fn frame(out: &mut GatherBuffer, place: RecordContext, payload: impl FnOnce(&mut
     buffer.put_u64_le(place.synced);
     payload(out);
     let size = out.written() - before;
-    let length = u32::try_from(size - RECORD_HEADER).expect("a record is far below 4 GiB");
+    let length = u32::try_from(size - RECORD_HEADER).expect("record length fits in u32");
     out.own()[start + 4..start + 8].copy_from_slice(&length.to_le_bytes());
     out.own().put_bytes(0, size.next_multiple_of(ALIGN as usize) - size);
     let checksum = place.seed.checksum(place.offset, out.slices(start + 4));
     out.own()[start..start + 4].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// The bytes that an entry takes in a record.
+/// Encoded size of `entry`.
 pub(super) fn entry_bytes(entry: &Entry) -> usize {
     ENTRY_HEADER + entry.data.len()
 }
@@ -167,23 +165,21 @@ pub(super) fn entry_bytes(entry: &Entry) -> usize {
 /// The payload of a record.
 #[derive(Debug)]
 pub(super) struct Payload<'a> {
-    /// A promise.
     pub(super) promise: Option<Promise>,
-    /// A change of the entries.
     pub(super) append: Option<AppendRecord<'a>>,
 }
 
-/// A change of the entries.
+/// An optional truncation followed by new entries.
 #[derive(Debug)]
 pub(super) struct AppendRecord<'a> {
-    /// What was held after this position was cut off.
+    /// Existing entries after this position are truncated.
     pub(super) after: Position,
-    /// How many entries follow.
+    /// Number of new entries.
     pub(super) count: u32,
     entries: &'a [u8],
 }
 
-/// An entry, still in the record's bytes.
+/// An entry borrowed from an encoded record.
 #[derive(Debug)]
 pub(super) struct EntryBytes<'a> {
     pub(super) position: Position,
@@ -192,7 +188,7 @@ pub(super) struct EntryBytes<'a> {
 }
 
 impl<'a> Payload<'a> {
-    /// Reads a payload whose checksum was right. `None` if it was not written by this format's rules.
+    /// Decodes a payload whose checksum has been verified. Returns `None` if it is malformed.
     pub(super) fn decode(mut bytes: &'a [u8]) -> Option<Payload<'a>> {
         let flags = bytes.try_get_u8().ok()?;
         let mut payload = Payload { promise: None, append: None };
@@ -213,7 +209,7 @@ impl<'a> Payload<'a> {
 }
 
 impl<'a> AppendRecord<'a> {
-    /// The entries, in order; an item that is `None` is the last and says that the bytes make no sense.
+    /// Iterates over the entries. Yields a final `None` item if the encoding is malformed.
     pub(super) fn entries(&self) -> impl Iterator<Item = Option<EntryBytes<'a>>> {
         let (mut bytes, mut left, mut index) = (self.entries, self.count, self.after.index);
         std::iter::from_fn(move || {
@@ -244,12 +240,11 @@ impl<'a> EntryBytes<'a> {
         Some(EntryBytes { position: Position { epoch, index }, kind, data })
     }
 
-    /// Bytes of data.
     pub(super) fn data_len(&self) -> usize {
         self.data.len()
     }
 
-    /// A copy that stands by itself.
+    /// Returns an owned copy.
     pub(super) fn to_entry(&self) -> Entry {
         Entry { position: self.position, kind: self.kind, data: Bytes::copy_from_slice(self.data) }
     }
@@ -263,7 +258,7 @@ mod tests {
         RecordContext { seed: ChecksumSeed::of(Identity([1; 16]), 3), offset, number: 8, synced: 5 }
     }
 
-    /// A record that follows another in its buffer.
+    /// Encodes a record into a buffer that already contains one, and returns the new record.
     fn encoded(promise: Option<&Promise>, append: Option<(Position, &[Entry])>) -> Vec<u8> {
         let mut out = GatherBuffer::default();
         encode(&mut out, place(0), promise, append);

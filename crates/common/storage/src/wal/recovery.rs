@@ -1,16 +1,16 @@
-//! Reads the log when a member starts.
+//! WAL recovery at startup.
 //!
 //! ```text
-//!   1. look at every segment's header; the log begins at the last one that says it begins anew, else at the first
-//!   2. read the records, in order of their numbers, until one is not there
-//!   3. ask the evidence: was it durable once?   yes → damage: refuse, change nothing
-//!   4. cut the torn tail: remove later segments, write zeros over the rest of this one
-//!   5. write the records again that no witness calls durable, and sync
+//!   1. read all segment headers; the log starts at the last reset segment, or else at the first segment
+//!   2. replay records in sequence until one is missing or invalid
+//!   3. scan the tail; if that record was ever durable, report corruption and modify nothing
+//!   4. truncate the torn tail: remove later segments and zero the rest of the current one
+//!   5. rewrite and sync the records that are not proven durable
 //! ```
 //!
-//! Step 4 is synced before anything else is written, so that no record behind the cut can ever follow a new one. Step 5 is for the
-//! process that died (or was told of a failed sync) while the machine lived on: what it had written may be in the page cache only,
-//! and marked clean; only writing it again makes the next sync take it along.
+//! Step 4 is synced before any other write, so a truncated record can never reappear after a new one. Step 5 handles a process
+//! crash or failed sync without a reboot: the data may exist only in the page cache, marked clean, and a sync persists it only if
+//! it is rewritten.
 
 use super::evidence::search;
 use super::header::{FORMAT, FirstSector, HEADER};
@@ -25,64 +25,64 @@ use consensus::{Position, Promise};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Why a log cannot be used.
+/// An error from WAL recovery.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// The disk failed.
+    /// A disk operation failed.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// Something that had been synced is not there any more. Nothing was changed.
-    #[error("{segment} is damaged at byte {offset}: what was durable there cannot be read any more; the log was left as it is")]
+    /// Synced data is unreadable. The log was not modified.
+    #[error("{segment} is corrupt at byte {offset}: synced data is unreadable; the WAL was not modified")]
     Damaged {
-        /// The file.
+        /// The segment's path.
         segment: String,
-        /// Where the damage begins.
+        /// Offset at which the corruption starts.
         offset: u64,
     },
-    /// A segment is not there any more. Nothing was changed.
-    #[error("{segment} is missing; the log was left as it is")]
+    /// A segment is missing. The log was not modified.
+    #[error("{segment} is missing; the WAL was not modified")]
     Missing {
-        /// The file.
+        /// The segment's path.
         segment: String,
     },
-    /// A record is whole, but does not follow from those before it. Nothing was changed.
-    #[error("{segment}: the record at byte {offset} does not follow from those before it; the log was left as it is")]
+    /// A record has a valid checksum but is inconsistent with earlier records. The log was not modified.
+    #[error("{segment}: the record at byte {offset} is inconsistent with earlier records; the WAL was not modified")]
     Inconsistent {
-        /// The file.
+        /// The segment's path.
         segment: String,
-        /// Where the record is.
+        /// The record's offset.
         offset: u64,
     },
     /// The log belongs to another member.
     #[error("{segment} belongs to {found}, not to {wanted}")]
     Stranger {
-        /// The file.
+        /// The segment's path.
         segment: String,
-        /// Whose log it is.
+        /// The identity in the segment header.
         found: Identity,
-        /// Whose log it was thought to be.
+        /// This member's identity.
         wanted: Identity,
     },
-    /// Written by a later version.
-    #[error("{segment} has format {found}; this version reads up to {known}")]
+    /// A segment was written by a newer release.
+    #[error("{segment} has format {found}, but this release supports formats up to {known}")]
     Version {
-        /// The file.
+        /// The segment's path.
         segment: String,
-        /// Its format.
+        /// The segment's format version.
         found: u32,
-        /// The latest that is understood.
+        /// The highest supported format version.
         known: u32,
     },
 }
 
 /// A recovered log: durable, and ready for writing.
 pub(super) struct RecoveredLog {
-    /// Never empty; the last one is written to.
+    /// Never empty. The last segment is the active one.
     pub(super) segments: Vec<Segment>,
     pub(super) history: EpochHistory,
     pub(super) promise: Promise,
     pub(super) index: Index,
-    /// Where the next record goes in the last segment.
+    /// Offset of the next record in the last segment.
     pub(super) tail: u64,
     /// The last segment's length.
     pub(super) allocated: u64,
@@ -90,7 +90,7 @@ pub(super) struct RecoveredLog {
     pub(super) next: u64,
 }
 
-/// Reads the log, and mends what a crash may leave behind.
+/// Replays the log and repairs the effects of a crash.
 pub(super) fn recover(disk: &Disk, identity: Identity) -> Result<RecoveredLog, RecoveryError> {
     let mut void = segment::list(disk)?;
     for listed in &void {
@@ -130,7 +130,7 @@ fn refuse_others(disk: &Disk, listed: &FoundSegment, wanted: Identity) -> Result
 /// The location of a record.
 #[derive(Clone, Copy)]
 struct RecordLocation {
-    /// Which of the live segments.
+    /// Index into the live segments.
     live: usize,
     offset: u64,
 }
@@ -143,13 +143,13 @@ struct LogScanner<'a> {
     history: EpochHistory,
     promise: Promise,
     index: Index,
-    /// The number of the record that should come next.
+    /// The next expected record number.
     next: u64,
-    /// The last record that some witness calls durable.
+    /// The last record proven durable.
     synced: u64,
-    /// Where the records after that one stand.
+    /// Numbers and locations of the records after `synced`.
     unsure: VecDeque<(u64, RecordLocation)>,
-    /// For each segment that was read: what the log held before it, and where its records end.
+    /// The base position and end offset of each scanned segment.
     read: Vec<(Position, u64)>,
 }
 
@@ -175,7 +175,7 @@ impl<'a> LogScanner<'a> {
         })
     }
 
-    /// Reads segments until one does not follow from the one before it.
+    /// Reads segments up to the first discontinuity.
     fn read_all(&mut self) -> Result<(), RecoveryError> {
         for live in 0..self.live.len() {
             let listed = &self.live[live];
@@ -193,7 +193,7 @@ impl<'a> LogScanner<'a> {
         Ok(())
     }
 
-    /// Reads records until one is not there.
+    /// Reads records up to the first missing or invalid one.
     fn read_segment(&mut self, live: usize) -> Result<(), RecoveryError> {
         let listed = &self.live[live];
         let path = segment::path(listed.number);
@@ -222,7 +222,7 @@ impl<'a> LogScanner<'a> {
         Ok(())
     }
 
-    /// Takes in what one record says. `None` if it cannot follow what was read before.
+    /// Replays one record. Returns `None` if it is inconsistent with earlier records.
     fn take(&mut self, payload: &[u8], place: RecordLocation) -> Option<()> {
         let payload = Payload::decode(payload)?;
         if let Some(promise) = payload.promise {
@@ -232,7 +232,7 @@ impl<'a> LogScanner<'a> {
             return Some(());
         };
         if append.after.index < self.history.base().index {
-            // The log was cut up to an entry that had been written over: what it holds begins where that happened.
+            // The first retained segment's base entry was later overwritten, so the log starts at the truncation point.
             self.history = EpochHistory::after(append.after);
         } else if self.history.holds(append.after) {
             self.history.truncate(append.after);
@@ -252,7 +252,7 @@ impl<'a> LogScanner<'a> {
         Some(())
     }
 
-    /// A witness says that everything up to record `synced` was durable.
+    /// Marks all records up to `synced` as proven durable.
     fn hear(&mut self, synced: u64) {
         self.synced = self.synced.max(synced);
         while self.unsure.front().is_some_and(|unsure| unsure.0 <= self.synced) {
@@ -260,8 +260,8 @@ impl<'a> LogScanner<'a> {
         }
     }
 
-    /// Whether the log ends where it does because nothing more was durable. Returns how far the bytes behind the end are to be
-    /// cleared.
+    /// Verifies that no durable record is missing after the last valid one. Returns the offset up to which the tail must be
+    /// zeroed.
     fn judge(&mut self) -> Result<u64, RecoveryError> {
         let last = self.read.len() - 1;
         let tail = self.read[last].1;
@@ -287,7 +287,7 @@ impl<'a> LogScanner<'a> {
                 return Err(self.damaged(last));
             }
         }
-        // A segment that is not there, though nothing is missing between its neighbours, was there once.
+        // Record numbers are contiguous across a gap in segment numbers, so the missing segment did exist.
         if let Some(later) = self.live.get(last + 1)
             && later.number != self.live[last].number + 1
             && later.header().is_some_and(|header| header.first == self.next)
@@ -298,7 +298,7 @@ impl<'a> LogScanner<'a> {
         Ok(clear)
     }
 
-    /// Names the damage that ended the walk in segment `last`.
+    /// Builds the error for the corruption that stopped the scan in segment `last`.
     fn damaged(&self, last: usize) -> RecoveryError {
         let number = self.live[last].number;
         let describe = |number| self.disk.describe(&segment::path(number));
@@ -314,10 +314,10 @@ impl<'a> LogScanner<'a> {
         RecoveryError::Inconsistent { segment, offset: place.offset }
     }
 
-    /// Makes what was read durable, and makes sure that nothing else can ever be read.
+    /// Makes the replayed records durable and erases everything else.
     fn mend(&self, clear: u64, void: Vec<FoundSegment>) -> Result<(), RecoveryError> {
         let last = self.read.len() - 1;
-        // From the last to the first: a crash in between leaves a log that is torn at the same place.
+        // Remove in reverse order, so that after a crash the log is still torn at the same record.
         for later in self.live[last + 1..].iter().rev() {
             self.remove(later.number)?;
         }
@@ -329,7 +329,7 @@ impl<'a> LogScanner<'a> {
             let FoundSegment { number, file, .. } = &self.live[live];
             let path = segment::path(*number);
             let from = if live == again.live { again.offset } else { HEADER };
-            // No witness of the segment's first record: none of its header either.
+            // If the first record is not proven durable, neither is the segment header.
             let from = if from == HEADER { 0 } else { from };
             let end = self.read[live].1;
             let clear = if live == last { clear } else { end };
@@ -343,7 +343,7 @@ impl<'a> LogScanner<'a> {
         if !void.is_empty() {
             let FoundSegment { number, file, .. } = &self.live[0];
             let path = segment::path(*number);
-            // The header that makes them void has to be durable first.
+            // The reset header must be durable before the obsolete segments are removed.
             write_again(file, 0, HEADER).map_err(fault(self.disk, DiskOperation::Write, &path))?;
             file.sync().map_err(fault(self.disk, DiskOperation::Sync, &path))?;
             for earlier in &void {

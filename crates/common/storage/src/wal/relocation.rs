@@ -1,4 +1,4 @@
-//! Moving the log to another folder, which may be on another disk.
+//! Moves the log to another directory, possibly on another disk.
 
 use super::Log;
 use super::segment::{self, FOLDER};
@@ -7,7 +7,8 @@ use crate::error::{DiskOperation, Fault};
 use std::io;
 
 impl Log {
-    /// Ends this log and opens a copy of it in `to`, where none is. The copy is durable, and says what this one does; the files here stay.
+    /// Closes the log, durably copies it to `to`, and opens and verifies the copy. `to` must not contain a log. The original
+    /// files remain.
     pub fn copied_to(self, to: &Disk) -> Result<Log, Fault> {
         let (from, options, identity, contents) = (self.disk.clone(), self.options, self.identity, self.contents());
         let numbers: Vec<u64> = self.segments.iter().map(|segment| segment.number).collect();
@@ -22,18 +23,18 @@ impl Log {
         let unlike = |why: String| fault(to, DiskOperation::Read, FOLDER)(io::Error::other(why));
         let copy = Log::open(to, options, identity).map_err(|error| unlike(error.to_string()))?;
         if copy.contents() != contents {
-            return Err(unlike("it is not what was written there".to_owned()));
+            return Err(unlike("the copy does not match the original WAL".to_owned()));
         }
         Ok(copy)
     }
 
-    /// Keeps `lock` as long as this log can be written to.
+    /// Holds `lock` for the lifetime of the log.
     pub fn locked_by(self, lock: Lock) -> Log {
         Log { _lock: Some(lock), ..self }
     }
 }
 
-/// Removes a log's files from a folder, and no others. Durable when it returns.
+/// Durably removes all segment files, leaving other files untouched.
 pub fn remove_segments(disk: &Disk) -> Result<(), Fault> {
     let paths = segment::paths(disk)?;
     if paths.is_empty() {

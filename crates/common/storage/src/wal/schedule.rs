@@ -1,34 +1,35 @@
-//! The order of work on a log's thread.
+//! Schedules the work of the WAL thread.
 //!
-//! All writes that wait are synced together. To remove a file takes a sync of the folder, so one file at most is removed between two batches:
+//! All queued writes share one sync. Removing a file requires a directory sync, so at most one file is removed between two
+//! batches:
 //!
 //! ```text
-//!   write, sync │ remove one │ write, sync │ remove one │ … and while nothing is to be written, one after the other
+//!   write, sync │ remove one │ write, sync │ remove one │ … back-to-back removals while no writes are queued
 //! ```
 
 use consensus::Persist;
 
-/// The next step of a log's thread.
+/// The next step for the WAL thread.
 #[derive(Debug)]
 pub enum LogStep<Command> {
-    /// Write these, and sync once.
+    /// Write the batch and sync once.
     Write(Vec<Persist>),
-    /// Carry out another command.
+    /// Execute a command other than a write.
     CarryOut(Command),
-    /// Remove a file that nobody needs any more, if there is one, and say with [`LogSchedule::removed`] whether there are others.
+    /// Remove one obsolete file, if any, then call [`LogSchedule::removed`].
     Remove,
     /// There is nothing to do until the next command.
     Wait,
 }
 
-/// Chooses the steps of a log's thread.
+/// Chooses the steps of the WAL thread.
 #[derive(Debug)]
 pub struct LogSchedule<Command> {
-    /// A command that was taken, and whose turn is next.
+    /// A dequeued command that runs next.
     next: Option<Command>,
     /// There may be files to remove.
     removable: bool,
-    /// A batch was written since the last removal or cut.
+    /// A batch was written since the last removal or compaction.
     removal_due: bool,
 }
 
@@ -39,7 +40,8 @@ impl<Command> Default for LogSchedule<Command> {
 }
 
 impl<Command> LogSchedule<Command> {
-    /// Chooses the next step. `waiting` takes the next command that waits, and `writes` what a command wants written, or gives the command back.
+    /// Chooses the next step. `dequeue` returns the next queued command. `into_writes` extracts a command's writes, or returns
+    /// the command if it is not a write.
     pub fn next(
         &mut self,
         mut waiting: impl FnMut() -> Option<Command>,
@@ -53,7 +55,7 @@ impl<Command> LogSchedule<Command> {
         while let Some(command) = self.next.take().or_else(&mut waiting) {
             match writes(command) {
                 Ok(persists) => batch.extend(persists),
-                // It may leave files to remove. Writes that wait behind it go first.
+                // The command may make files obsolete, but queued writes take priority over removing them.
                 Err(other) if batch.is_empty() => {
                     (self.removable, self.removal_due) = (true, false);
                     return LogStep::CarryOut(other);
@@ -74,12 +76,12 @@ impl<Command> LogSchedule<Command> {
         }
     }
 
-    /// The next command, after [`LogStep::Wait`].
+    /// Supplies the command that ended a [`LogStep::Wait`].
     pub fn begin(&mut self, command: Command) {
         self.next = Some(command);
     }
 
-    /// A file was removed, or there was none. `others`: there are more of them.
+    /// Completes a [`LogStep::Remove`]. `has_more` indicates whether obsolete files remain.
     pub fn removed(&mut self, others: bool) {
         self.removable = others;
     }
@@ -102,7 +104,7 @@ mod tests {
         }
     }
 
-    /// The next step, in a word.
+    /// Returns a short description of the next step.
     fn step(schedule: &mut LogSchedule<Command>, waiting: &mut Vec<Command>) -> String {
         let take = || if waiting.is_empty() { None } else { Some(waiting.remove(0)) };
         match schedule.next(take, writes) {
@@ -129,7 +131,7 @@ mod tests {
         schedule.begin(Command::Other);
         assert_eq!(step(&mut schedule, &mut waiting), "other");
         waiting.push(Command::Write(5));
-        assert_eq!(step(&mut schedule, &mut waiting), "write 1", "what waits goes first");
-        assert_eq!(step(&mut schedule, &mut waiting), "remove", "the cut left files behind");
+        assert_eq!(step(&mut schedule, &mut waiting), "write 1", "queued writes take priority");
+        assert_eq!(step(&mut schedule, &mut waiting), "remove", "compaction leaves files to remove");
     }
 }

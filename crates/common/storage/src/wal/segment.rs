@@ -1,4 +1,4 @@
-//! The files of the log.
+//! WAL segment files.
 
 use super::header::{FirstSector, HEADER, Header};
 use crate::disk::{Disk, File, ReadBuffer, fault, list_dir};
@@ -6,18 +6,16 @@ use crate::error::{DiskOperation, Fault};
 use consensus::Position;
 use std::sync::Arc;
 
-/// The folder of the log.
+/// The subdirectory that contains the segments.
 pub(super) const FOLDER: &str = "log";
 
 const SUFFIX: &str = ".log";
 
 /// A segment in use.
 pub(super) struct Segment {
-    /// Its number.
     pub(super) number: u64,
-    /// The last entry before it that still counts.
+    /// The last entry before this segment that has not been truncated.
     pub(super) base: Position,
-    /// Its file.
     pub(super) file: Arc<File>,
 }
 
@@ -30,7 +28,7 @@ fn number(name: &str) -> Option<u64> {
     name.strip_suffix(SUFFIX).filter(|digits| digits.len() == 16)?.parse().ok()
 }
 
-/// A segment as it was found on the disk.
+/// A segment file before recovery.
 pub(super) struct FoundSegment {
     pub(super) number: u64,
     pub(super) file: File,
@@ -39,7 +37,7 @@ pub(super) struct FoundSegment {
 }
 
 impl FoundSegment {
-    /// Its header, unless that is bad.
+    /// The header, if it is valid.
     pub(super) fn header(&self) -> Option<&Header> {
         match &self.found {
             FirstSector::Header(header) => Some(header),
@@ -48,7 +46,7 @@ impl FoundSegment {
     }
 }
 
-/// The segments of the log, in order. Files of other names are nobody's business.
+/// Opens all segments in order. Other files are ignored.
 pub(super) fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
     let names = disk.list(FOLDER).map_err(fault(disk, DiskOperation::List, FOLDER))?;
     let mut numbers: Vec<u64> = names.iter().filter_map(|name| number(name)).collect();
@@ -56,7 +54,7 @@ pub(super) fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
     numbers.into_iter().map(|number| look(disk, number)).collect()
 }
 
-/// The paths of all segments in a folder; none if there is no log.
+/// Returns the paths of all segments, or an empty list if there is no log.
 pub(super) fn paths(disk: &Disk) -> Result<Vec<String>, Fault> {
     let names = list_dir(disk, FOLDER)?.unwrap_or_default();
     Ok(names.iter().filter_map(|name| number(name)).map(path).collect())
@@ -68,7 +66,7 @@ fn look(disk: &Disk, number: u64) -> Result<FoundSegment, Fault> {
     let length = file.len().map_err(fault(disk, DiskOperation::Read, &path))?;
     let mut window = ReadBuffer::of(&file, HEADER as usize);
     let found = Header::decode(window.at(0, HEADER as usize).map_err(fault(disk, DiskOperation::Read, &path))?);
-    // A whole header under another file's name is as good as none.
+    // A header that does not match the file name is invalid.
     let found = match found {
         FirstSector::Header(header) if header.segment != number => FirstSector::Bad,
         found => found,

@@ -1,6 +1,6 @@
-//! A disk in memory that knows what was synced, and can show every state that a power failure may leave behind.
+//! An in-memory disk that tracks syncs and can produce any state that a power failure could leave.
 
-#![allow(dead_code, reason = "fuzz and the benches use a part")]
+#![allow(dead_code, reason = "fuzz targets and benchmarks use only a subset")]
 
 use consensus::Chance;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use storage::{Disk, DiskFile, FileSystem};
 
 const SECTOR: usize = 512;
 
-/// A disk in memory. Clones are the same disk.
+/// A shared handle to an in-memory disk.
 #[derive(Clone, Default)]
 pub(crate) struct MemoryDisk {
     state: Arc<Mutex<State>>,
@@ -19,20 +19,19 @@ pub(crate) struct MemoryDisk {
 
 #[derive(Default)]
 struct State {
-    /// Every file that ever was, by number; names point into it.
+    /// All files ever created. `names` maps paths to indexes in this list.
     files: Vec<Contents>,
     names: BTreeMap<String, usize>,
     folders: BTreeSet<String>,
     durable_names: BTreeMap<String, usize>,
-    /// Changes of names that no folder sync has made durable yet.
+    /// Directory changes that have not been synced.
     changes: Vec<Change>,
     locked: BTreeSet<String>,
-    /// How many more operations succeed.
+    /// Number of mutating operations left before the simulated crash.
     fuel: Option<u64>,
-    /// How many changed something.
+    /// Number of mutating operations performed.
     operations: u64,
     fail_syncs: bool,
-    /// How many bytes were read.
     read: u64,
 }
 
@@ -42,7 +41,7 @@ struct Contents {
     durable: Arc<Vec<u8>>,
     /// Writes since the last sync.
     writes: Vec<(usize, Vec<u8>)>,
-    /// Whether a sync failed: what was written before is seen until the power fails, but no later sync makes it durable.
+    /// After a failed sync, earlier writes stay readable until a power failure, but no later sync makes them durable.
     forgotten: bool,
 }
 
@@ -81,7 +80,6 @@ fn folder_of(path: &str) -> &str {
 }
 
 impl MemoryDisk {
-    /// As storage takes it.
     pub(crate) fn disk(&self) -> Disk {
         Disk::new(self.clone())
     }
@@ -90,27 +88,27 @@ impl MemoryDisk {
         MemoryDisk::default()
     }
 
-    /// After `operations` more that change something, everything fails: the process is as good as dead.
+    /// Simulates a process crash: the next `operations` mutating operations succeed and all later ones fail.
     pub(crate) fn die_after(&self, operations: u64) {
         self.state().fuel = Some(operations);
     }
 
-    /// From now on, syncs fail.
+    /// Makes all subsequent syncs fail.
     pub(crate) fn fail_syncs(&self) {
         self.state().fail_syncs = true;
     }
 
-    /// How many bytes were read so far.
+    /// Total number of bytes read.
     pub(crate) fn read(&self) -> u64 {
         self.state().read
     }
 
-    /// How many operations changed something so far.
+    /// Number of mutating operations performed.
     pub(crate) fn operations(&self) -> u64 {
         self.state().operations
     }
 
-    /// What the disk holds after a power failure: everything synced, and any part of the rest.
+    /// Returns the disk after a power failure: all synced changes and a random subset of the rest.
     pub(crate) fn after_power_failure(&self, chance: &mut Chance) -> MemoryDisk {
         let state = self.state();
         let mut names = state.durable_names.clone();
@@ -118,7 +116,7 @@ impl MemoryDisk {
         let mut lost = false;
         for change in &state.changes {
             lost |= mode == 0 || chance.one_in(1, 3);
-            // Some file systems keep the order of what happens in a folder; none is asked to.
+            // Some file systems persist directory changes in order, but that is not required.
             if (mode == 1 && !lost) || (mode == 2 && chance.one_in(1, 2)) || mode == 3 {
                 change.apply(&mut names);
             }
@@ -129,7 +127,7 @@ impl MemoryDisk {
         MemoryDisk { state: Arc::new(Mutex::new(after)) }
     }
 
-    /// What the disk holds after a power failure that takes all that it may.
+    /// Returns the disk after a power failure that loses all unsynced changes.
     pub(crate) fn after_the_worst_power_failure(&self) -> MemoryDisk {
         let state = self.state();
         let names = state.durable_names.clone();
@@ -140,7 +138,7 @@ impl MemoryDisk {
         MemoryDisk { state: Arc::new(Mutex::new(after)) }
     }
 
-    /// The same disk after the death of a process: nothing is lost, and nothing more is durable.
+    /// Returns the disk after a process crash: unsynced changes remain visible but not durable.
     pub(crate) fn after_death(&self) -> MemoryDisk {
         let state = self.state();
         let after = State {
@@ -154,7 +152,7 @@ impl MemoryDisk {
         MemoryDisk { state: Arc::new(Mutex::new(after)) }
     }
 
-    /// A copy whose files are shared until one of the two changes them.
+    /// Returns a copy-on-write clone of the disk.
     pub(crate) fn copy(&self) -> MemoryDisk {
         self.after_death()
     }
@@ -169,7 +167,7 @@ impl MemoryDisk {
         state.files[state.names[path]].now.to_vec()
     }
 
-    /// Changes the bytes of a file behind everybody's back.
+    /// Modifies a file directly, bypassing write tracking.
     pub(crate) fn damage(&self, path: &str, change: impl FnOnce(&mut Vec<u8>)) {
         let mut state = self.state();
         let file = state.names[path];
@@ -179,7 +177,7 @@ impl MemoryDisk {
         contents.durable = Arc::clone(&contents.now);
     }
 
-    /// Puts a file there, durably.
+    /// Durably creates or replaces a file.
     pub(crate) fn put(&self, path: &str, bytes: &[u8]) {
         let mut state = self.state();
         let file = state.files.len();
@@ -197,7 +195,7 @@ impl MemoryDisk {
     fn changing(&self) -> io::Result<MutexGuard<'_, State>> {
         let mut state = self.state();
         if let Some(fuel) = &mut state.fuel {
-            *fuel = fuel.checked_sub(1).ok_or_else(|| io::Error::other("the process is dead"))?;
+            *fuel = fuel.checked_sub(1).ok_or_else(|| io::Error::other("simulated crash"))?;
         }
         state.operations += 1;
         Ok(state)
@@ -212,7 +210,7 @@ impl Contents {
         for (number, (offset, data)) in self.writes.iter().enumerate() {
             let torn = chance.one_in(1, 4);
             let prefix = chance.below(data.len() as u64 + 1) as usize;
-            // Sectors are those of the file, not of the write.
+            // Sector boundaries are relative to the file, not to the write.
             let mut at = 0;
             while at < data.len() {
                 let next = ((offset + at) / SECTOR + 1) * SECTOR - offset;
@@ -278,7 +276,7 @@ impl FileSystem for MemoryDisk {
         if state.names.contains_key(path) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        assert!(state.folders.contains(folder_of(path)), "no folder for {path}");
+        assert!(state.folders.contains(folder_of(path)), "parent directory of {path} does not exist");
         let file = state.files.len();
         state.files.push(Contents::default());
         state.names.insert(path.to_owned(), file);
@@ -325,7 +323,7 @@ impl FileSystem for MemoryDisk {
     fn sync_dir(&self, folder: &str) -> io::Result<()> {
         let mut state = self.changing()?;
         if state.fail_syncs {
-            return Err(io::Error::other("the disk is gone"));
+            return Err(io::Error::other("injected sync failure"));
         }
         let State { changes, durable_names, .. } = &mut *state;
         changes.retain(|change| {
@@ -377,13 +375,13 @@ impl DiskFile for MemoryFile {
             let contents = &mut state.files[self.file];
             contents.forgotten = true;
             contents.writes.clear();
-            return Err(io::Error::other("the disk is gone"));
+            return Err(io::Error::other("injected sync failure"));
         }
         state.files[self.file].sync();
         Ok(())
     }
 
-    /// As if every sector of zeros were a hole.
+    /// Treats every all-zero sector as a hole.
     fn written(&self, offset: u64) -> io::Result<Range<u64>> {
         let bytes = Arc::clone(&self.disk.state().files[self.file].now);
         let sector = |at: usize| at..bytes.len().min((at / SECTOR + 1) * SECTOR);

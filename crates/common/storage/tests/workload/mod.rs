@@ -1,4 +1,4 @@
-//! What a member writes in the course of time, and what it may find again.
+//! A random WAL workload and a model of the expected state.
 
 use bytes::Bytes;
 use consensus::{Append, Chance, Entry, EntryKind, NodeId, Persist, Position, Promise, Ticket};
@@ -7,10 +7,10 @@ use storage::{Fault, Identity, Log, LogOptions};
 
 pub(crate) const IDENTITY: Identity = Identity(*b"cluster1member01");
 
-/// Small enough that a short story fills several segments.
+/// Small enough that a short test fills several segments.
 pub(crate) const SMALL: LogOptions = LogOptions { segment_bytes: 8 << 10, step_bytes: 1 << 10, record_bytes: 600 };
 
-/// What a log says: the promise and the entries after the base.
+/// The logical contents of a log.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct State {
     pub(crate) promise: Promise,
@@ -18,7 +18,7 @@ pub(crate) struct State {
     pub(crate) entries: Vec<Entry>,
 }
 
-/// Short enough to be compared by eye.
+/// Compact output for readable assertion failures.
 impl fmt::Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} after {}:", self.promise, self.base)?;
@@ -49,7 +49,7 @@ impl State {
         }
     }
 
-    /// What a crash in the midst of writing `persist` may leave: its beginning.
+    /// Returns the states that a crash while writing `persist` can leave: one per prefix of its entries.
     pub(crate) fn beginnings(&self, persist: &Persist) -> Vec<State> {
         let Some(append) = &persist.append else { return Vec::new() };
         let part = |count: usize| {
@@ -61,22 +61,22 @@ impl State {
         (1..append.entries.len()).map(part).collect()
     }
 
-    /// What a log says, read back a few entries at a time.
+    /// Reads the state of `log` in small batches.
     pub(crate) fn of(log: &Log) -> State {
         State::read(log, 2_000)
     }
 
-    /// What a log says, read back about `budget` bytes at a time.
+    /// Reads the state of `log` in batches of about `budget` bytes.
     pub(crate) fn read(log: &Log, budget: usize) -> State {
         let contents = log.contents();
         let (first, last) = (contents.base.index + 1, contents.last);
         let mut entries: Vec<Entry> = Vec::new();
         while first + (entries.len() as u64) <= last {
             let read = log.reader().read(first + entries.len() as u64, last, budget).unwrap();
-            assert!(!read.is_empty(), "the log says that it ends at {last} and cannot be read up to there");
+            assert!(!read.is_empty(), "log is not readable up to its last index {last}");
             entries.extend(read);
         }
-        assert!(log.reader().read(last + 1, last + 9, 100).unwrap().is_empty(), "an invention behind the end");
+        assert!(log.reader().read(last + 1, last + 9, 100).unwrap().is_empty(), "read returned entries past the end");
         let mut runs: Vec<(u64, u64)> = Vec::new();
         for entry in &entries {
             if runs.last().is_none_or(|run| run.1 != entry.position.epoch) {
@@ -88,7 +88,7 @@ impl State {
     }
 }
 
-/// Writes of a member that is a follower now and a leader then.
+/// Generates the writes of a member that alternates between follower and leader.
 pub(crate) struct Writer {
     chance: Chance,
     epoch: u64,
@@ -105,7 +105,7 @@ impl Writer {
         &mut self.chance
     }
 
-    /// The next thing to persist, on a member that holds `state` and whose log below `settled` is committed.
+    /// Generates the next write for a log in `state`. Entries up to `committed` are never truncated.
     pub(crate) fn next(&mut self, state: &State, settled: u64) -> Persist {
         self.ticket += 1;
         let mut promise = None;
@@ -129,19 +129,19 @@ impl Writer {
         Persist { ticket: Ticket(self.ticket), promise, append }
     }
 
-    /// An entry like no other.
+    /// Generates an entry with unique data.
     fn entry(&mut self, index: u64) -> Entry {
         self.written += 1;
         let length = if self.chance.one_in(1, 20) { 3_000 } else { self.chance.below(200) as usize };
         let mut data = format!("{:08}", self.written).into_bytes();
-        // Zeros and other bytes that a careless reader may take for something else.
+        // Pad with bytes that a buggy reader could misinterpret.
         data.resize(8 + length, [0, 1, 0xff][self.chance.below(3) as usize]);
         let kind = if self.chance.one_in(1, 9) { EntryKind::Configuration } else { EntryKind::Command };
         Entry { position: Position::new(self.epoch, index), kind, data: Bytes::from(data) }
     }
 }
 
-/// Removes all that was cut off a log.
+/// Removes all compacted segment files.
 pub(crate) fn remove_cut_off(log: &mut Log) -> Result<(), Fault> {
     while log.to_remove() > 0 {
         log.remove_next()?;
