@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// The limit for a whole handshake, including its wait behind others.
+/// Timeout for the entire handshake, including time queued on the handshake thread.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl fmt::Debug for Acceptor {
@@ -41,12 +41,12 @@ pub struct Acceptor {
 /// The identity of the connecting client.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClientCertificateIdentity {
-    /// The common name in the certificate that it showed.
+    /// The common name of the client certificate.
     pub common_name: Option<String>,
 }
 
 impl Acceptor {
-    /// With these settings.
+    /// Loads the configured files and starts monitoring certificate expiry.
     pub fn new(settings: Settings, thread: HandshakeThread) -> std::result::Result<Acceptor, TlsSetupError> {
         let port = Arc::new(Reloading::new(settings.clone(), LoadedTlsFiles::of_server, TlsContext::for_server)?);
         let (expiry, task) = ExpiryMonitor::new(settings)?;
@@ -54,12 +54,12 @@ impl Acceptor {
         Ok(Acceptor { port, thread, expiry })
     }
 
-    /// The expiry of the own certificates.
+    /// The expiry monitor for the local certificates.
     pub fn expiry(&self) -> &ExpiryMonitor {
         &self.expiry
     }
 
-    /// Runs the TLS handshake with the client. After it, the stream uses the transport that `carry` builds from the socket.
+    /// Runs the TLS handshake with the client. The returned stream uses the transport that `wrap_socket` builds from the socket.
     pub async fn accept<S: Socket + 'static>(
         &self,
         socket: TcpStream,
@@ -87,14 +87,14 @@ async fn handshake(
     let (mut ssl, verdict) = port.get().connection(None)?;
     ssl.set_accept_state();
     let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verdict, TcpStream::from_std(socket)?)).await;
-    let (session, socket, client) = result.map_err(|_| Error::new(ErrorKind::TimedOut, "its handshake does not end"))??;
+    let (session, socket, client) = result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
     let settings = port.settings();
     if settings.check_client_addresses
         && let Some(client) = &client
         && !check_address(settings, client, from).await?
     {
         let reason = format!(
-            "its certificate is for {}, and it calls from {}",
+            "peer certificate is valid for {}, but the connection comes from {}",
             settings.policy.describe_hosts(client),
             from.to_canonical()
         );

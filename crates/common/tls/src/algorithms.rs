@@ -1,4 +1,4 @@
-//! The key types and signature algorithms that each original accepts, without the broken ones.
+//! The key types and signature algorithms that Go and Java accept, excluding insecure ones.
 
 use super::certificate::Certificate;
 use super::policy::Policy;
@@ -37,7 +37,7 @@ pub(crate) fn check_key(certificate: &Certificate, policy: Policy) -> Result<(),
 /// The error completes the sentence "the certificate …".
 pub(crate) fn check_signature(certificate: &Certificate, policy: Policy) -> Result<(), String> {
     let algorithm = certificate.x509.signature_algorithm().object();
-    let broken = |name: &str| Err(format!("is signed with {name}, which is broken; reissue it with SHA-256"));
+    let broken = |name: &str| Err(format!("is signed with {name}, which is insecure; reissue it with SHA-256"));
     let is_supported = match algorithm.nid().signature_algorithms().map(|parts| (parts.digest, parts.pkey)) {
         Some((Nid::SHA1, _)) => return broken("SHA-1"),
         Some((Nid::MD5, _)) => return broken("MD5"),

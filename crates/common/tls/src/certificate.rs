@@ -1,4 +1,4 @@
-//! A certificate, as OpenSSL and x509-parser read it.
+//! An X.509 certificate, parsed by both OpenSSL and x509-parser.
 
 use openssl::nid::Nid;
 use openssl::x509::{X509, X509Ref};
@@ -24,7 +24,7 @@ impl Certificate {
     }
 
     pub(crate) fn fields(&self) -> X509Certificate<'_> {
-        X509Certificate::from_der(&self.der).expect("the constructor parsed it").1
+        X509Certificate::from_der(&self.der).expect("validated by the constructor").1
     }
 
     /// The subject's common name. Go and Java both use the last of several.
@@ -42,7 +42,7 @@ impl Certificate {
         (names, addresses)
     }
 
-    /// Whether its subject is the issuer that `child` names.
+    /// Whether this certificate's subject equals the issuer name of `child`.
     pub(crate) fn has_issuer_name_of(&self, child: &Certificate) -> bool {
         self.x509.subject_name().try_cmp(child.x509.issuer_name()).is_ok_and(|order| order.is_eq())
     }

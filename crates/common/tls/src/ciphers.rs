@@ -1,4 +1,4 @@
-//! Versions and ciphers, by their IANA names.
+//! TLS versions and cipher suites, identified by their IANA names.
 
 use super::error::TlsSetupError;
 use openssl::error::ErrorStack;
@@ -14,7 +14,7 @@ const TLS12_CIPHERS: [&str; 6] = [
     "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
-/// Go's names of what there is not: ciphers that are broken or about to be.
+/// Weak cipher suites that Go recognizes but Quorate does not support.
 const GONE: [&str; 16] = [
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA",
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256",
@@ -40,7 +40,7 @@ pub struct ProtocolSettings {
     /// A version without cipher suites is disabled.
     tls12: Vec<&'static str>,
     tls13: Vec<&'static str>,
-    /// The names that were given, if there is none that we have.
+    /// The configured weak cipher suites, if no supported one is configured. Otherwise empty.
     only_weak: String,
 }
 
@@ -51,7 +51,7 @@ impl Default for ProtocolSettings {
 }
 
 impl ProtocolSettings {
-    /// Builds it from etcd's flags. Entries of `ciphers` that are left out are reported in `warnings`.
+    /// Builds the settings from etcd's flags. Ignored entries of `ciphers` are reported in `warnings`.
     pub fn new(min: &str, max: &str, ciphers: &[String], warnings: &mut Vec<String>) -> Result<ProtocolSettings, TlsSetupError> {
         let wrong = |sentence: String| Err(TlsSetupError::Settings(sentence));
         for (flag, version) in [("min", min), ("max", max)] {
@@ -70,12 +70,12 @@ impl ProtocolSettings {
         let gone = unsupported(&names);
         if let Some(name) = gone.iter().find(|name| !GONE.contains(name)) {
             let known = [&TLS13_CIPHERS[..], &TLS12_CIPHERS].concat();
-            return wrong(format!("unexpected TLS cipher suite {name:?}; there are {}", known.join(", ")));
+            return wrong(format!("unexpected TLS cipher suite {name:?}; supported: {}", known.join(", ")));
         }
         let chosen = select(&TLS12_CIPHERS, older, &names);
         let only_weak = !gone.is_empty() && chosen.is_empty();
         if !gone.is_empty() && !only_weak {
-            warnings.push(format!("--cipher-suites: {} are weak, and not built; the others are used", gone.join(", ")));
+            warnings.push(format!("--cipher-suites: ignoring weak, unsupported cipher suites: {}", gone.join(", ")));
         }
         Ok(ProtocolSettings {
             tls12: if chosen.is_empty() { select(&TLS12_CIPHERS, older, &[]) } else { chosen },
@@ -85,24 +85,25 @@ impl ProtocolSettings {
         })
     }
 
-    /// Builds it as Java does, where the list restricts both versions. Also returns the unsupported names, which are left out.
+    /// Builds the settings as Java does, where the list restricts both versions. Also returns the unsupported names, which are
+    /// ignored.
     pub fn for_java<'a>(tls12: bool, tls13: bool, names: &[&'a str]) -> Result<(ProtocolSettings, Vec<&'a str>), TlsSetupError> {
         let enabled = |names: &[&str]| [select(&TLS12_CIPHERS, tls12, names), select(&TLS13_CIPHERS, tls13, names)];
         let [tls12, tls13] = enabled(names);
         if tls12.is_empty() && tls13.is_empty() {
             let supported = enabled(&[]).concat().join(", ");
-            return Err(TlsSetupError::Settings(format!("it names no supported cipher suite; add one of {supported}")));
+            return Err(TlsSetupError::Settings(format!("no supported cipher suite is listed; add one of {supported}")));
         }
         Ok((ProtocolSettings { tls12, tls13, only_weak: String::new() }, unsupported(names)))
     }
 
-    /// Whether TLS can be spoken so.
+    /// Fails if only weak cipher suites are configured.
     pub fn check(&self) -> Result<(), TlsSetupError> {
         if self.only_weak.is_empty() {
             return Ok(());
         }
         Err(TlsSetupError::Settings(format!(
-            "--cipher-suites names only ciphers that are weak, and not built for that reason: {}; add \
+            "--cipher-suites lists only weak cipher suites, which are not supported: {}; add \
              TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 and TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
             self.only_weak
         )))
@@ -118,7 +119,7 @@ impl ProtocolSettings {
     }
 }
 
-/// The cipher suites of one version that are named; all of them if there are no names.
+/// Filters one version's cipher suites by `names`. An empty list selects all.
 fn select(ciphers: &[&'static str], is_enabled: bool, names: &[&str]) -> Vec<&'static str> {
     let is_named = |cipher: &str| names.is_empty() || names.iter().any(|name| is_name_of(name, cipher));
     ciphers.iter().copied().filter(|cipher| is_enabled && is_named(cipher)).collect()
@@ -170,7 +171,7 @@ mod tests {
             ("TLS1.3", "TLS1.2", "", "min version (TLS1.3) is greater than max version (TLS1.2)"),
             ("TLS1.3", "", "TLS_AES_128_GCM_SHA256", "cannot be configured when only TLS1.3 is enabled"),
             ("", "", "TLS_FAST", "unexpected TLS cipher suite \"TLS_FAST\""),
-            ("", "", "TLS_RSA_WITH_RC4_128_SHA", "names only ciphers that are weak"),
+            ("", "", "TLS_RSA_WITH_RC4_128_SHA", "lists only weak cipher suites"),
         ] {
             let said = protocol(min, max, ciphers).0.and_then(|protocol| protocol.check()).unwrap_err().to_string();
             assert!(said.contains(words), "{said}");

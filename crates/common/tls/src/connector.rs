@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long a handshake may take, as in etcd.
+/// Same value as etcd's handshake timeout.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Opens TLS connections.
@@ -39,8 +39,7 @@ impl fmt::Debug for Connector {
 }
 
 impl Connector {
-    /// With these settings. Files are read on `thread`, if there is one; those that the settings do not name, the system's authorities, only once
-    /// they are needed.
+    /// Creates a connector. Files are read on `thread`, if given. The system CA bundle is loaded lazily.
     pub fn new(settings: Settings, thread: Option<HandshakeThread>) -> std::result::Result<Connector, TlsSetupError> {
         let named = settings.own.is_some() || settings.own_to_servers.is_some() || settings.authorities.is_some();
         let connector =
@@ -51,7 +50,7 @@ impl Connector {
         Ok(connector)
     }
 
-    /// What follows from the files as they are now. Reads them.
+    /// Rereads the files and returns the current context.
     fn config(&self) -> std::result::Result<Arc<TlsContext>, TlsSetupError> {
         if let Some(known) = self.config.get() {
             return Ok(known.get());
@@ -60,12 +59,12 @@ impl Connector {
         Ok(self.config.get_or_init(|| first).get())
     }
 
-    /// What a server said that hung up on this or a clone of it, if that was not asked before.
+    /// Takes the last TLS alert that a server sent to this connector or one of its clones.
     pub fn last_words(&self) -> Option<String> {
         self.last_words.take()
     }
 
-    /// Agrees with the server at the other end on how to encrypt; it must be `host`, a name or an address.
+    /// Runs the TLS handshake and verifies the server against `host`, a DNS name or IP address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
         let (session, socket, _) = self.handshake(socket, Some(host.trim_matches(['[', ']']))).await?;
         Ok(Stream::secure(session, socket, self.last_words.clone()))
@@ -79,7 +78,7 @@ impl Connector {
             let policy = self.settings.policy;
             let is_match = hosts.iter().any(|host| policy.is_for(&server, host))
                 || match socket.peer_addr().map(|address| address.ip().to_canonical()) {
-                    // Only a server that is configured by its address is looked up.
+                    // Use DNS only for a server that is configured by IP address.
                     Ok(address) if hosts.iter().any(|host| host.parse() == Ok(address)) => {
                         check_address(&self.settings, &server, address).await?
                     }
@@ -88,7 +87,7 @@ impl Connector {
                 };
             if !is_match {
                 let reason =
-                    format!("its certificate is not for {}, but for {}", hosts.join(" or "), policy.describe_hosts(&server));
+                    format!("peer certificate does not match {}: it is valid for {}", hosts.join(" or "), policy.describe_hosts(&server));
                 return Err(Error::new(ErrorKind::PermissionDenied, reason));
             }
         }
@@ -100,7 +99,7 @@ impl Connector {
             Some(thread) => {
                 let this = self.clone();
                 let read = timeout(PATIENCE, thread.run(async move { this.config() })).await;
-                read.map_err(|_| Error::new(ErrorKind::TimedOut, "the certificates could not be read in time"))??
+                read.map_err(|_| Error::new(ErrorKind::TimedOut, "timed out reading the certificate files"))??
             }
             None => self.config(),
         };
@@ -114,6 +113,6 @@ impl Connector {
             ssl.set_hostname(name)?;
         }
         let result = timeout(PATIENCE, Session::handshake(ssl, verdict, socket)).await;
-        result.map_err(|_| Error::new(ErrorKind::TimedOut, "no TLS handshake in time"))?
+        result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))?
     }
 }

@@ -14,10 +14,10 @@ use std::sync::Arc;
 
 /// At least 112 bits of security: no SHA-1 and no RSA below 2048 bits.
 const SECURITY_LEVEL: u32 = 2;
-/// Finite field groups are left out: they let an unauthenticated client cause much work.
+/// Excludes finite field groups, which let an unauthenticated client trigger expensive computation.
 const GROUPS: &str = "*X25519MLKEM768:*X25519:P-256:P-384:P-521";
 
-/// What all connections of one side share.
+/// Configuration shared by all connections of an acceptor or connector.
 pub(crate) struct TlsContext {
     ssl: SslContext,
     verifier: Option<Arc<Verifier>>,
@@ -26,7 +26,7 @@ pub(crate) struct TlsContext {
 impl TlsContext {
     pub(crate) fn for_server(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
         if files.own.is_none() {
-            return Err(TlsSetupError::Settings("a certificate and its key are needed to be called over TLS".to_owned()));
+            return Err(TlsSetupError::Settings("serving TLS requires a certificate and its private key".to_owned()));
         }
         let mut builder = builder(SslMethod::tls_server(), settings, files)?;
         let verifier = settings.asks_clients().then(|| Verifier::new(settings, files, Usage::Client)).transpose()?;

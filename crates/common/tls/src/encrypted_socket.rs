@@ -1,7 +1,7 @@
 //! A TLS socket with non-blocking reads and writes, used like a plain socket.
 //!
-//! Written data is encrypted at once. What the socket does not accept is buffered, and until it is sent, further writes
-//! return `WouldBlock`. [`EncryptedSocket::send_rest`] sends the buffered data if the caller does not write again.
+//! Written data is encrypted immediately. Data that the socket does not accept is buffered, and further writes return
+//! `WouldBlock` until it is sent. [`EncryptedSocket::flush_loop`] sends the buffered data if the caller does not write again.
 
 use super::session::{Session, Transport};
 use std::cell::{Cell, RefCell};
@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// For so long the other side may take nothing after this one has left.
+/// Timeout for the peer to accept more buffered data after a local close.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A TCP socket and its TLS session.
@@ -23,19 +23,17 @@ pub struct EncryptedSocket {
     session: RefCell<Session>,
     /// The session may hold input that the socket no longer signals.
     may_have_input: Cell<bool>,
-    /// Wakes the task that runs `send_rest`.
+    /// Wakes the task that runs `flush_loop`.
     wake: Notify,
     end: Cell<ShutdownState>,
 }
 
-/// How far this side has shut down the connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ShutdownState {
-    /// More is to be said.
     Open,
-    /// All is said; the other side hears so once it has the rest.
+    /// Writing has finished. The peer sees EOF after the buffered data.
     Said,
-    /// Nobody reads any more, either.
+    /// Both reading and writing have finished.
     Left,
 }
 
@@ -52,12 +50,12 @@ impl EncryptedSocket {
         }
     }
 
-    /// The socket, to ask and set what concerns it alone.
+    /// The underlying socket, for addresses and socket options.
     pub fn socket(&self) -> &TcpStream {
         &self.socket
     }
 
-    /// Reads what is there.
+    /// Reads available plaintext without blocking.
     pub fn try_read(&self, buffer: &mut [u8]) -> Result<usize> {
         let mut session = self.session.borrow_mut();
         let mut buffer = ReadBuf::new(buffer);
@@ -69,7 +67,7 @@ impl EncryptedSocket {
         is_drained.map(|_| buffer.filled().len())
     }
 
-    /// Writes as much as is taken now.
+    /// Writes as much as possible without blocking.
     pub fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> Result<usize> {
         let mut session = self.session.borrow_mut();
         let written = session.write(slices)?;
@@ -79,7 +77,7 @@ impl EncryptedSocket {
         Ok(written)
     }
 
-    /// Whether there may be something to read.
+    /// Polls for read readiness, which may be spurious.
     pub fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<Result<()>> {
         if self.may_have_input.get() {
             ready!(tokio::task::coop::poll_proceed(context)).made_progress();
@@ -88,7 +86,7 @@ impl EncryptedSocket {
         self.socket.poll_read_ready(context)
     }
 
-    /// Whether something may be written.
+    /// Polls for write readiness, flushing buffered data first.
     pub fn poll_write_ready(&self, context: &mut Context<'_>) -> Poll<Result<()>> {
         loop {
             ready!(self.socket.poll_write_ready(context))?;
@@ -98,12 +96,12 @@ impl EncryptedSocket {
         }
     }
 
-    /// Says that there is no more to come, once all has left.
+    /// Shuts down the write half once buffered data is sent.
     pub fn hang_up(&self) {
         self.finish(ShutdownState::Said);
     }
 
-    /// Nobody reads or writes any more.
+    /// Closes the connection for both reading and writing.
     pub fn leave(&self) {
         self.finish(ShutdownState::Left);
     }
@@ -115,7 +113,7 @@ impl EncryptedSocket {
         self.wake.notify_one();
     }
 
-    /// Sends the data that the socket did not accept at once. The socket's owner must keep this running for as long as the connection is used.
+    /// Flushes buffered data in the background. The owner must keep this running while the connection is in use.
     pub async fn send_rest(&self) {
         loop {
             self.wake.notified().await;

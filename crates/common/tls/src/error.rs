@@ -11,31 +11,31 @@ pub enum TlsSetupError {
     /// A file cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Read {
-        /// Which.
+        /// The file's path.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// A file holds something else than it should.
+    /// A file's contents are invalid.
     #[error("{}: {why}", path.display())]
     File {
-        /// Which.
+        /// The file's path.
         path: PathBuf,
-        /// What is wrong, and what would be right.
+        /// The problem and the expected contents.
         why: String,
     },
     /// A file cannot be written.
     #[error("cannot write {}: {source}", path.display())]
     Write {
-        /// Which.
+        /// The file's path.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: std::io::Error,
     },
     /// OpenSSL failed.
     #[error("cannot set up TLS: {0}")]
     Library(#[from] ErrorStack),
-    /// The settings do not go together.
+    /// The settings are invalid or conflict.
     #[error("{0}")]
     Settings(String),
 }
@@ -59,17 +59,17 @@ impl Rejection {
         Rejection { code: openssl_sys::X509_V_ERR_CERT_REJECTED, reason }
     }
 
-    /// A problem of the certificate at `depth` in a path; the peer's own is at 0.
+    /// Rejects the certificate at `depth` in a path. The leaf has depth 0.
     pub(crate) fn of(certificate: &Certificate, depth: usize, problem: &str) -> Rejection {
         Rejection::new(match depth {
-            0 => format!("its certificate {problem}"),
-            _ => format!("the CA certificate {:?} in its chain {problem}", certificate.common_name().unwrap_or_default()),
+            0 => format!("peer certificate {problem}"),
+            _ => format!("CA certificate {:?} in the peer's chain {problem}", certificate.common_name().unwrap_or_default()),
         })
     }
 }
 
 impl From<ErrorStack> for Rejection {
     fn from(error: ErrorStack) -> Rejection {
-        Rejection::new(format!("its certificate cannot be validated: {error}"))
+        Rejection::new(format!("cannot validate the peer certificate: {error}"))
     }
 }

@@ -1,4 +1,4 @@
-//! Reports own certificates that have expired or expire soon.
+//! Warns about local certificates that have expired or expire soon.
 
 use super::certificate::date;
 use super::error::TlsSetupError;
@@ -16,7 +16,7 @@ const WARNING_SECONDS: i64 = 14 * 24 * 3600;
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const REPEAT_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
-/// Follows the expiry of one side's own certificates.
+/// Tracks the expiry of the local certificates.
 #[derive(Clone, Debug)]
 pub struct ExpiryMonitor(Arc<AtomicI64>);
 
@@ -26,7 +26,7 @@ impl ExpiryMonitor {
         let initial = validities(&settings)?;
         let monitor = ExpiryMonitor(Arc::new(AtomicI64::new(earliest_end(&initial))));
         let shared = Arc::downgrade(&monitor.0);
-        // The first warnings are reported with those of the configuration.
+        // The initial warnings are logged with the configuration warnings.
         let (mut logged, mut logged_at) = (warnings(&initial), Instant::now());
         let task = async move {
             loop {
@@ -45,18 +45,19 @@ impl ExpiryMonitor {
         Ok((monitor, task))
     }
 
-    /// When the first of the certificates expires, in seconds since 1970.
+    /// The earliest certificate expiry, as a Unix timestamp in seconds.
     pub fn expires_at(&self) -> i64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// A warning for each own certificate that is not valid now or expires within 14 days. Unreadable files give none.
+/// Returns a warning for each local certificate that is not currently valid or expires within 14 days. Unreadable files produce
+/// no warning.
 pub fn expiry_warnings(settings: &Settings) -> Vec<String> {
     warnings(&validities(settings).unwrap_or_default())
 }
 
-/// For each own certificate file, the period in which its whole chain is valid.
+/// For each local certificate file, the period in which its entire chain is valid.
 fn validities(settings: &Settings) -> Result<Vec<(PathBuf, Validity)>, TlsSetupError> {
     let mut all = Vec::new();
     for paths in settings.own.iter().chain(&settings.own_to_servers) {
@@ -78,9 +79,9 @@ fn warnings(validities: &[(PathBuf, Validity)]) -> Vec<String> {
     let now = ASN1Time::now();
     let warning = |(path, Validity { not_before, not_after }): &(PathBuf, Validity)| {
         let problem = if *not_after < now {
-            format!("expired on {}, so others will reject it; renew it", date(*not_after))
+            format!("expired on {}, so peers will reject it; renew it", date(*not_after))
         } else if *not_before > now {
-            format!("is not valid before {}, so others will reject it; check the clock", date(*not_before))
+            format!("is not valid before {}, so peers will reject it; check the clock", date(*not_before))
         } else if not_after.timestamp() - now.timestamp() < WARNING_SECONDS {
             format!("expires on {}; renew it", date(*not_after))
         } else {

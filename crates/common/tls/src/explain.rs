@@ -1,4 +1,4 @@
-//! Turns OpenSSL's connection errors into sentences.
+//! Converts OpenSSL connection errors into readable messages.
 
 use std::ffi::c_int;
 use std::io::{Error, ErrorKind};
@@ -6,7 +6,7 @@ use std::io::{Error, ErrorKind};
 /// OpenSSL reports a received alert as this reason code plus the alert's number.
 const ALERT_OFFSET: c_int = 1000;
 
-/// An error of TLS itself, as opposed to one of the transport.
+/// A TLS protocol error, as opposed to a transport error.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct ProtocolError(String);
@@ -23,34 +23,34 @@ fn sentence(error: &openssl::error::Error) -> String {
         return received(alert);
     }
     match error.reason().unwrap_or("unknown error") {
-        "peer did not return a certificate" => "it shows no certificate, and needs one".to_owned(),
+        "peer did not return a certificate" => "client did not present the required certificate".to_owned(),
         "http request" | "https proxy request" | "wrong version number" | "packet length too long" | "unexpected record" => {
-            "it does not speak TLS".to_owned()
+            "peer is not using TLS".to_owned()
         }
         reason @ ("no shared cipher"
         | "unsupported protocol"
         | "version too low"
         | "no suitable key share"
-        | "no shared signature algorithms") => format!("the two have no version of TLS or no cipher in common ({reason})"),
-        "no application protocol" => "it speaks none of the protocols that are spoken here (ALPN)".to_owned(),
-        "callback failed" => "it sent an invalid server name (SNI)".to_owned(),
+        | "no shared signature algorithms") => format!("no TLS version or cipher suite in common with the peer ({reason})"),
+        "no application protocol" => "no application protocol (ALPN) in common with the peer".to_owned(),
+        "callback failed" => "client sent an invalid server name (SNI)".to_owned(),
         reason => format!("TLS error: {reason}"),
     }
 }
 
-/// Explains an alert (RFC 8446 §6), and adds Go's text, which people search for.
+/// Describes an alert (RFC 8446 §6) and appends Go's error text, which operators search for.
 fn received(alert: u8) -> String {
     let (why, gos) = match alert {
-        40 => ("it supports other ciphers, or requires a certificate", "handshake failure"),
-        // Go makes no difference between these.
-        42 | 43 | 46 | 49 => ("it does not accept the certificate that it was shown, or was shown none", "bad certificate"),
-        44 => ("the certificate that it was shown was revoked", "revoked certificate"),
-        45 => ("the certificate that it was shown has expired, or is not valid yet", "expired certificate"),
-        48 => ("it does not trust the authority of the certificate that it was shown", "unknown certificate authority"),
-        70 => ("it speaks other versions of TLS", "protocol version not supported"),
-        116 => ("it wants a certificate, and was shown none", "certificate required"),
-        120 => ("it speaks another protocol; is this the port of another service?", "no application protocol"),
-        _ => return format!("it closed the connection (remote error: tls: alert {alert})"),
+        40 => ("peer requires a different cipher suite or a client certificate", "handshake failure"),
+        // Go does not distinguish these alerts.
+        42 | 43 | 46 | 49 => ("peer rejected our certificate or received none", "bad certificate"),
+        44 => ("peer rejected our certificate as revoked", "revoked certificate"),
+        45 => ("peer rejected our certificate as expired or not yet valid", "expired certificate"),
+        48 => ("peer does not trust the CA that issued our certificate", "unknown certificate authority"),
+        70 => ("peer supports none of the enabled TLS versions", "protocol version not supported"),
+        116 => ("server requires a client certificate, but none was presented", "certificate required"),
+        120 => ("peer uses a different application protocol; check the port", "no application protocol"),
+        _ => return format!("peer closed the connection (remote error: tls: alert {alert})"),
     };
     format!("{why} (remote error: tls: {gos})")
 }

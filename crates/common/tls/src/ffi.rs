@@ -76,7 +76,7 @@ pub(crate) fn select_issuers_by_name_and_key_id(store: &mut X509StoreBuilderRef)
     unsafe { X509_STORE_set_check_issued(store.as_ptr(), select) }
 }
 
-/// The certificates that the peer sent in a handshake, its own first.
+/// The certificates that the peer sent in a handshake, leaf first.
 pub(crate) fn presented_certificates(context: &X509StoreContextRef) -> Vec<X509> {
     // SAFETY: The context is valid. The stack is null or lives as long as the verification, and is only read here.
     let stack = unsafe {

@@ -20,11 +20,11 @@ pub(crate) async fn check_address(settings: &Settings, certificate: &Certificate
         return Ok(false);
     }
     let lookup = timeout(IDLE_TIMEOUT, spawn_blocking(move || policy.resolves_to(&certificate, address))).await;
-    Ok(lookup.map_err(|_| Error::new(ErrorKind::TimedOut, "the DNS lookup for its certificate timed out"))??)
+    Ok(lookup.map_err(|_| Error::new(ErrorKind::TimedOut, "DNS lookup to verify the peer certificate timed out"))??)
 }
 
 impl Policy {
-    /// Whether a certificate is for a host name or an IP address (Go: `VerifyHostname`; Java: `ZKHostnameVerifier`).
+    /// Whether a certificate is valid for a host name or IP address (Go: `VerifyHostname`; Java: `ZKHostnameVerifier`).
     pub(crate) fn is_for(self, certificate: &Certificate, host: &str) -> bool {
         let (names, addresses) = certificate.hosts();
         if self == Policy::Java && names.is_empty() && addresses.is_empty() {
@@ -65,21 +65,21 @@ impl Policy {
                 .is_ok_and(|name| exact.contains(&name) || wildcards.iter().any(|wildcard| name.ends_with(&wildcard[1..])))
     }
 
-    /// Whether the original continues a handshake with this server name indication. It never selects a certificate.
+    /// Whether Go or Java accepts this server name indication. SNI never selects a certificate.
     pub(crate) fn accepts_server_name(self, name: &[u8]) -> bool {
         let is_host_name = name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(byte));
         !name.ends_with(b".") && (self == Policy::Go || is_host_name)
     }
 
-    /// The hosts of a certificate, for a message.
+    /// Formats a certificate's hosts for error messages.
     pub(crate) fn describe_hosts(self, certificate: &Certificate) -> String {
         let (names, addresses) = certificate.hosts();
         let names = names.iter().map(|name| name.escape_debug().to_string());
         let all: Vec<String> = names.chain(addresses.iter().map(ToString::to_string)).collect();
         match (self, certificate.common_name()) {
             _ if !all.is_empty() => all.join(", "),
-            (Policy::Java, Some(name)) => format!("{name:?} (its common name; it has no subject alternative names)"),
-            _ => "no host at all (it has no subject alternative names)".to_owned(),
+            (Policy::Java, Some(name)) => format!("{name:?} (common name; no subject alternative names)"),
+            _ => "no hosts (no subject alternative names)".to_owned(),
         }
     }
 }

@@ -20,7 +20,7 @@ pub struct HttpConnector {
 }
 
 impl HttpConnector {
-    /// Speaks TLS with these settings. An address that takes no connection within `patience` is given up.
+    /// Creates a connector with the given TLS settings and TCP connect timeout.
     pub fn new(tls: Connector, patience: Duration) -> HttpConnector {
         let mut tcp = Tcp::new();
         tcp.enforce_http(false);

@@ -20,9 +20,9 @@ use std::path::Path;
 use std::time::Duration;
 use x509_parser::time::ASN1Time;
 
-/// So many seconds before now a certificate is good already: clocks differ.
+/// Time by which `notBefore` is backdated to tolerate clock skew.
 const EARLIER: i64 = 60 * 60;
-/// The last second that a certificate can name.
+/// Latest timestamp that X.509 can represent.
 const FOREVER: i64 = 253_402_300_799;
 
 /// A certificate and its key, in PEM.
@@ -30,18 +30,18 @@ const FOREVER: i64 = 253_402_300_799;
 pub struct IssuedCertificate {
     /// The certificate.
     pub certificate: String,
-    /// Its key.
+    /// The private key.
     pub key: String,
 }
 
 /// The subject and lifetime of a certificate to issue.
 #[derive(Clone, Copy, Debug)]
 pub struct CertificateParams<'a> {
-    /// Its common name; may be empty.
+    /// The subject's common name. May be empty.
     pub common_name: &'a str,
-    /// Names and addresses of its host.
+    /// DNS names and IP addresses for the subject alternative names.
     pub hosts: &'a [String],
-    /// How long it is good.
+    /// The validity period.
     pub good_for: Duration,
 }
 
@@ -49,12 +49,12 @@ pub struct CertificateParams<'a> {
 pub struct Issuer {
     certificate: X509,
     key: PKey<Private>,
-    /// Its own certificate, and its key.
+    /// The CA certificate and its private key.
     pub issued: IssuedCertificate,
 }
 
 impl IssuedCertificate {
-    /// Writes both into a folder, as `NAME.pem` and `NAME-key.pem`; the key only for its owner.
+    /// Writes `NAME.pem` and `NAME-key.pem` to `dir`. Only the owner can read the key.
     pub fn write(&self, folder: &Path, name: &str) -> Result<Files, TlsSetupError> {
         self.write_as(folder, &format!("{name}.pem"), &format!("{name}-key.pem"))
     }
@@ -74,7 +74,8 @@ impl IssuedCertificate {
     }
 }
 
-/// The certificate of its own making that a folder holds: `cert.pem` and `key.pem`, as in etcd. Where there is none, or it is good no more, one is made.
+/// Returns the self-signed certificate in `dir` (`cert.pem` and `key.pem`, as in etcd). Generates a new one if it is missing or
+/// no longer valid.
 pub fn keep_self_signed(folder: &Path, wanted: CertificateParams<'_>) -> Result<Files, TlsSetupError> {
     let files = Files { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
     let settings = Settings { own: Some(files.clone()), ..Settings::default() };

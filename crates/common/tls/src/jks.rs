@@ -1,12 +1,12 @@
-//! JKS, Java's own key store format.
+//! The Java KeyStore (JKS) format.
 //!
 //! ```text
-//!   0xfeedfeed · version · how many ─▶ 1 · name · date · key, encrypted · its certificates
-//!                                   └▶ 2 · name · date · a certificate that is trusted
-//!   SHA-1 of the password and all that
+//!   0xfeedfeed · version · count ─▶ 1 · alias · date · encrypted key · certificate chain
+//!                                └▶ 2 · alias · date · trusted certificate
+//!   SHA-1 of the password and all preceding bytes
 //! ```
 //!
-//! All numbers are big-endian; passwords are taken in UTF-16.
+//! Integers are big-endian. Passwords are encoded as UTF-16.
 
 use super::store::KeyStoreContents;
 use openssl::sha::Sha1;
@@ -16,10 +16,10 @@ const KEY: u32 = 1;
 const TRUSTED: u32 = 2;
 const DIGEST_BYTES: usize = 20;
 
-const DAMAGED: &str = "it is cut short, or damaged";
-const WRONG_PASSWORD: &str = "it does not open with the password that was given, or it is damaged";
+const DAMAGED: &str = "key store is truncated or corrupt";
+const WRONG_PASSWORD: &str = "wrong password, or corrupt key store";
 
-/// Reads a store. Without a password only what is not encrypted is read.
+/// Reads a key store. Without a password, encrypted entries are skipped.
 pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let mut rest = JksReader(bytes);
@@ -31,14 +31,14 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, Str
     entries(&mut rest, &password).ok_or_else(|| DAMAGED.to_owned())?
 }
 
-/// `None`: it is damaged.
+/// Returns `None` if the store is corrupt.
 fn entries(rest: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreContents, String>> {
     let mut contents = KeyStoreContents::default();
     let version = rest.number()?;
     for _ in 0..rest.number()? {
         let kind = rest.number()?;
-        rest.text()?; // its name
-        rest.take(8)?; // since when
+        rest.text()?; // alias
+        rest.take(8)?; // creation date
         match kind {
             KEY => {
                 let sealed = rest.sized()?;
@@ -57,7 +57,8 @@ fn entries(rest: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreC
     Some(Ok(contents))
 }
 
-/// A key as Java's `KeyProtector` keeps it: salt, the key under a stream of digests, and a digest of the key.
+/// Decrypts a key in the format of Java's `KeyProtector`: the salt, the key XORed with a SHA-1 keystream, and a digest of the
+/// key.
 fn open(sealed: &[u8], password: &[u8]) -> Option<Vec<u8>> {
     let (_, info) = Sequence::from_der(sealed).ok()?;
     let (data, _algorithm) = Any::from_der(&info.content).ok()?;
@@ -92,13 +93,13 @@ impl<'a> JksReader<'a> {
         self.take(4)?.try_into().ok().map(u32::from_be_bytes)
     }
 
-    /// Bytes, with their number before them.
+    /// Reads bytes with a `u32` length prefix.
     fn sized(&mut self) -> Option<&'a [u8]> {
         let length = self.number()?;
         self.take(usize::try_from(length).ok()?)
     }
 
-    /// A text, with the number of its bytes before it.
+    /// Reads a string with a `u16` length prefix.
     fn text(&mut self) -> Option<&'a [u8]> {
         let length = self.take(2)?;
         self.take(usize::from(length[0]) << 8 | usize::from(length[1]))
@@ -106,7 +107,7 @@ impl<'a> JksReader<'a> {
 
     fn certificate(&mut self, version: u32) -> Option<Vec<u8>> {
         if version > 1 {
-            self.text()?; // its kind, which is always X.509
+            self.text()?; // certificate type, always X.509
         }
         self.sized().map(<[u8]>::to_vec)
     }

@@ -1,8 +1,8 @@
 //! TLS as etcd and ZooKeeper use it: certificate files, peer verification and encrypted connections.
 //!
 //! ```text
-//!   Settings ──▶ Acceptor    a port's certificate, and client checks     accept(socket)  ──▶ Stream, ClientCertificateIdentity
-//!          └───▶ Connector   the client certificate, and server checks   connect(socket) ──▶ Stream
+//!   Settings ──▶ Acceptor    server certificate, client verification   accept(socket)  ──▶ Stream, ClientCertificateIdentity
+//!          └───▶ Connector   client certificate, server verification   connect(socket) ──▶ Stream
 //!
 //!   secure(socket) ──▶ EncryptedSocket    on either side, for callers that use non-blocking writes
 //!

@@ -1,4 +1,4 @@
-//! Reads the files that the settings name.
+//! Loads the configured certificate, key and CRL files.
 
 use super::algorithms::{check_key, check_signature};
 use super::certificate::Certificate;
@@ -25,7 +25,6 @@ pub(crate) struct LoadedTlsFiles {
     pub(crate) revoked: Option<LoadedFile>,
 }
 
-/// A file as it was read.
 #[derive(PartialEq, Eq)]
 pub(crate) struct LoadedFile {
     pub(crate) path: PathBuf,
@@ -39,14 +38,14 @@ impl LoadedFile {
         Ok(LoadedFile { path: path.to_owned(), bytes, store: store.clone() })
     }
 
-    /// The certificates that are trusted.
+    /// Parses the file as a trust store or CA bundle.
     pub(crate) fn trusted(&self) -> Result<Vec<Certificate>, TlsSetupError> {
         if self.store.kind == StoreKind::Pem {
             return pem::certificates(&self.bytes).map_err(|why| self.error(why));
         }
         let trusted = self.open_store()?.trusted;
         if trusted.is_empty() {
-            return Err(self.error("it holds no certificate that is trusted; add one with keytool -importcert"));
+            return Err(self.error("no trusted certificate found; add one with keytool -importcert"));
         }
         self.parse(&trusted)
     }
@@ -58,7 +57,7 @@ impl LoadedFile {
     fn parse(&self, certificates: &[Vec<u8>]) -> Result<Vec<Certificate>, TlsSetupError> {
         certificates
             .iter()
-            .map(|der| Certificate::from_der(der).ok_or_else(|| self.error("a certificate in it is damaged")))
+            .map(|der| Certificate::from_der(der).ok_or_else(|| self.error("key store contains a corrupt certificate")))
             .collect()
     }
 
@@ -96,20 +95,20 @@ impl LoadedTlsFiles {
         })
     }
 
-    /// The own certificate and its key, if they belong together.
+    /// Parses the local certificate chain and private key, and checks that they match.
     pub(crate) fn own(&self) -> Result<Option<OwnIdentity>, TlsSetupError> {
         let Some((certificate, key)) = &self.own else { return Ok(None) };
         let own = identity(certificate, key)?;
-        // The peers decide what they accept. Only what both policies reject is an error here.
+        // Acceptance is up to the peer, so fail only on certificates that both policies reject.
         for (number, link) in (1..).zip(&own.chain) {
             let signature = if link.has_issuer_name_of(link) { Ok(()) } else { check_signature(link, Policy::Java) };
             let checked = check_key(link, Policy::Java).and(signature);
-            checked.map_err(|problem| certificate.error(format!("certificate {number} in it {problem}")))?;
+            checked.map_err(|problem| certificate.error(format!("certificate {number} {problem}")))?;
         }
         if !own.chain[0].x509.public_key()?.public_eq(&own.key) {
-            let first = if own.chain.len() > 1 { ", which is the first of several in its file" } else { "" };
+            let first = if own.chain.len() > 1 { " (the first of several in that file)" } else { "" };
             return Err(
-                key.error(format!("this key does not belong to the certificate in {}{first}", certificate.path.display()))
+                key.error(format!("private key does not match the certificate in {}{first}", certificate.path.display()))
             );
         }
         Ok(Some(own))
@@ -125,7 +124,7 @@ fn identity(certificate: &LoadedFile, key: &LoadedFile) -> Result<OwnIdentity, T
     }
     let entry = key.open_store()?.keys.into_iter().find(|(_, chain)| !chain.is_empty());
     let (pkcs8, chain) =
-        entry.ok_or_else(|| key.error("it holds no key with a certificate; make one with keytool -genkeypair"))?;
-    let private = PKey::private_key_from_pkcs8(&pkcs8).map_err(|_| key.error("its private key is damaged"))?;
+        entry.ok_or_else(|| key.error("no private key with a certificate found; create one with keytool -genkeypair"))?;
+    let private = PKey::private_key_from_pkcs8(&pkcs8).map_err(|_| key.error("private key is corrupt"))?;
     Ok(OwnIdentity { key: private, chain: key.parse(&chain)? })
 }

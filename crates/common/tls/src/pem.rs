@@ -1,4 +1,4 @@
-//! Reads PEM files with OpenSSL, however an editor saved them.
+//! Parses PEM files with OpenSSL, tolerating different encodings and line endings.
 
 use super::certificate::Certificate;
 use super::pkcs12::load_legacy_ciphers;
@@ -18,23 +18,23 @@ fn normalize(file: &[u8]) -> String {
 
 fn syntax_error(text: &str, expected: &str) -> String {
     let problem = if text.matches("-----BEGIN ").count() > text.matches("-----END ").count() {
-        "it is cut short: a line -----END …----- is missing"
+        "file is truncated: missing -----END …----- line"
     } else {
-        "the text between BEGIN and END is no base64, or is damaged"
+        "invalid base64 or corrupt data between BEGIN and END"
     };
-    format!("it cannot be read as PEM ({problem}); expected {expected}")
+    format!("invalid PEM ({problem}); expected {expected}")
 }
 
-/// All certificates in their order; at least one.
+/// Returns all certificates in file order. Fails if there are none.
 pub(crate) fn certificates(file: &[u8]) -> Result<Vec<Certificate>, String> {
     let text = normalize(file);
     let found = X509::stack_from_pem(text.as_bytes()).map_err(|_| syntax_error(&text, "certificates"))?;
     if found.is_empty() {
-        return Err("it holds no certificate; expected PEM, with a line -----BEGIN CERTIFICATE-----".to_owned());
+        return Err("no certificate found; expected PEM with a -----BEGIN CERTIFICATE----- line".to_owned());
     }
     (1..)
         .zip(found)
-        .map(|(number, x509)| Certificate::new(x509).ok_or(format!("certificate {number} in it is damaged")))
+        .map(|(number, x509)| Certificate::new(x509).ok_or(format!("certificate {number} is corrupt")))
         .collect()
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, 
     let text = normalize(file);
     let is_encrypted = text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED");
     if is_encrypted && password.is_empty() {
-        return Err("its key is encrypted, and no password is configured; decrypt it: openssl pkey -in FILE -out NEW".to_owned());
+        return Err("private key is encrypted, but no password is configured; decrypt it: openssl pkey -in FILE -out NEW".to_owned());
     }
     if is_encrypted {
         load_legacy_ciphers();
@@ -60,11 +60,11 @@ pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, 
     };
     PKey::private_key_from_pem_callback(text.as_bytes(), supply).map_err(|_| {
         if is_encrypted {
-            "its key does not open with the password that was given, or it is damaged".to_owned()
+            "wrong password, or corrupt private key".to_owned()
         } else if text.contains("PRIVATE KEY-----") {
-            syntax_error(&text, "a key")
+            syntax_error(&text, "a private key")
         } else {
-            "it holds no key; expected PEM, with a line -----BEGIN PRIVATE KEY-----".to_owned()
+            "no private key found; expected PEM with a -----BEGIN PRIVATE KEY----- line".to_owned()
         }
     })
 }

@@ -12,10 +12,10 @@ use std::sync::OnceLock;
 
 pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
     load_legacy_ciphers();
-    let c_password = CString::new(password).map_err(|_| "its password contains a NUL byte; save a password file as UTF-8")?;
-    let store = Pkcs12::from_der(bytes).map_err(|_| "it is cut short or damaged, or no PKCS12")?;
-    let parsed = store.parse2(password).map_err(|_| "it does not open with the password that was given, or it is damaged")?;
-    contents(parsed, &ffi::trusted_by_java(&store, &c_password)).map_err(|error| format!("it is damaged: {error}"))
+    let c_password = CString::new(password).map_err(|_| "password contains a NUL byte; save the password file as UTF-8")?;
+    let store = Pkcs12::from_der(bytes).map_err(|_| "key store is truncated, corrupt, or not PKCS12")?;
+    let parsed = store.parse2(password).map_err(|_| "wrong password, or corrupt key store")?;
+    contents(parsed, &ffi::trusted_by_java(&store, &c_password)).map_err(|error| format!("key store is corrupt: {error}"))
 }
 
 /// Older tools encrypt stores and keys with RC2 or DES. No TLS cipher suite here uses them.

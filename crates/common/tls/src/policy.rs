@@ -1,4 +1,4 @@
-//! What Go and Java require of a certification path in addition to OpenSSL's validation. These rules only reject.
+//! Checks that Go and Java apply to a certification path in addition to OpenSSL's validation. They can only reject a path.
 
 use super::algorithms::{check_key, check_signature};
 use super::certificate::Certificate;
@@ -6,9 +6,9 @@ use super::error::Rejection;
 use std::net::IpAddr;
 use x509_parser::prelude::{GeneralName, GeneralSubtree, ParsedExtension, X509Certificate, X509Version};
 
-const WRONG_USAGE: &str = "is not made for this side of a connection (extended key usage)";
+const WRONG_USAGE: &str = "is not valid for this side of the connection (extended key usage)";
 
-/// Whose rules decide which certificates are accepted.
+/// The implementation whose certificate validation rules apply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Policy {
     /// Go's crypto/x509, as etcd uses it.
@@ -48,7 +48,7 @@ impl Policy {
                 let is_named = named.is_none_or(|serial| serial == path[depth].x509.serial_number());
                 require(
                     is_named || fields.version() != X509Version::V3,
-                    "has another serial number than the certificate below it names",
+                    "has a serial number that does not match the issued certificate's authority key identifier",
                 )
             }
             Policy::Java => check_for_java(&fields, &path[..depth], usage),
@@ -85,7 +85,7 @@ fn check_for_go(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usa
     let limit = fields.basic_constraints().ok().flatten().and_then(|basic| basic.value.path_len_constraint);
     require(
         limit.is_none_or(|limit| below.len().saturating_sub(1) <= limit as usize),
-        "limits the path length, which is exceeded",
+        "has a path length constraint that the chain exceeds",
     )?;
     let Ok(Some(constraints)) = fields.name_constraints() else { return Ok(()) };
     let is_excluded = bases(&constraints.value.excluded_subtrees).any(|base| below.iter().any(|child| go_excludes(base, child)));
@@ -131,7 +131,7 @@ fn check_for_java(fields: &X509Certificate<'_>, below: &[&Certificate], usage: U
         ParsedExtension::KeyUsage(key) => require(key.digital_signature(), "lacks the key usage digitalSignature"),
         ParsedExtension::NSCertType(kind) => require(
             if usage == Usage::Client { kind.ssl_client() } else { kind.ssl_server() },
-            "is not made for this side of a connection (nsCertType)",
+            "is not valid for this side of the connection (nsCertType)",
         ),
         _ => Ok(()),
     })
@@ -156,7 +156,7 @@ fn permits_common_name(issuer: &X509Certificate<'_>, certificate: &Certificate) 
     (permitted.is_empty() || permitted.contains(&true)) && !excluded.contains(&true)
 }
 
-/// Rejects a critical extension unless both originals process it, or `is_processed` says that this one does.
+/// Rejects a critical extension unless both Go and Java process it, or `is_processed` accepts it for the current policy.
 fn check_extensions(fields: &X509Certificate<'_>, is_processed: impl Fn(&ParsedExtension<'_>) -> bool) -> Result<(), String> {
     fields.extensions().iter().filter(|extension| extension.critical).try_for_each(|extension| {
         match extension.parsed_extension() {
@@ -173,7 +173,7 @@ fn check_extensions(fields: &X509Certificate<'_>, is_processed: impl Fn(&ParsedE
     })
 }
 
-/// Unlike OpenSSL, both originals honor anyExtendedKeyUsage.
+/// Unlike OpenSSL, Go and Java honor anyExtendedKeyUsage.
 fn allows(fields: &X509Certificate<'_>, usage: Usage) -> bool {
     fields.extended_key_usage().is_ok_and(|extension| {
         let allowed = extension.map(|extension| extension.value);

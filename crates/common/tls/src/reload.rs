@@ -1,4 +1,4 @@
-//! Reloads TLS files when they change: without a restart, at the next handshake.
+//! Reloads changed TLS files at the next handshake, without a restart.
 
 use super::error::TlsSetupError;
 use super::material::LoadedTlsFiles;
@@ -21,12 +21,11 @@ pub(crate) struct Reloading<T> {
 struct State<T> {
     material: LoadedTlsFiles,
     made: Arc<T>,
-    /// What was said last of files that are not taken.
+    /// The last logged reload error, used to suppress duplicates.
     complaint: String,
 }
 
 impl<T> Reloading<T> {
-    /// Reads the files for the first time.
     pub(crate) fn new(settings: Settings, read: ReadFilesFn, make: BuildFn<T>) -> Result<Reloading<T>, TlsSetupError> {
         let material = read(&settings)?;
         let made = Arc::new(make(&settings, &material)?);
@@ -38,10 +37,10 @@ impl<T> Reloading<T> {
         &self.settings
     }
 
-    /// What follows from the files as they are now. Reads them.
+    /// Rereads the files, rebuilds the value if they changed, and returns it.
     pub(crate) fn get(&self) -> Arc<T> {
         let read = (self.read)(&self.settings);
-        let mut state = self.state.lock().expect("nobody panics while holding it");
+        let mut state = self.state.lock().expect("lock is not poisoned");
         let made = match read {
             Ok(material) if material == state.material => {
                 state.complaint.clear();
@@ -53,13 +52,13 @@ impl<T> Reloading<T> {
         match made {
             Ok((material, made)) => {
                 let path = material.own.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
-                info!(path, "certificates have changed, and are in force from now on");
+                info!(path, "reloaded TLS certificates");
                 *state = State { material, made: Arc::new(made), complaint: String::new() };
             }
             Err(error) => {
                 let complaint = error.to_string();
                 if complaint != state.complaint {
-                    warn!(error = complaint, "certificates have changed and cannot be used; those from before stay in force");
+                    warn!(error = complaint, "failed to reload TLS certificates; keeping the previous ones");
                     state.complaint = complaint;
                 }
             }

@@ -18,7 +18,7 @@ impl RevocationList {
         let Some(lists) = lists.ok().filter(|lists| !lists.is_empty()) else {
             return Err(TlsSetupError::file(
                 &file.path,
-                "it holds no list of revoked certificates; expected DER, or PEM with a line -----BEGIN X509 CRL-----",
+                "no certificate revocation list found; expected DER, or PEM with a -----BEGIN X509 CRL----- line",
             ));
         };
         let entries = lists.iter().filter_map(|list| list.get_revoked()).flatten();

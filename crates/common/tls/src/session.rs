@@ -1,7 +1,7 @@
 //! One TLS connection on a non-blocking transport.
 //!
-//! OpenSSL reads from the transport and writes into a buffer. So an accepted write never has to be repeated, and several
-//! records leave in one system call.
+//! OpenSSL reads from the transport and writes into a buffer, so an accepted write never has to be retried and several records
+//! are sent in one system call.
 
 use super::certificate::Certificate;
 use super::explain::explain;
@@ -29,7 +29,7 @@ const MAX_CONTROL_BYTES: usize = 256 << 10;
 const MAX_HANDSHAKE_MESSAGES: usize = 1000;
 /// Bounds the work of one read if the records are tiny.
 const MAX_RECORDS_PER_READ: usize = 64;
-/// How long the peer may stall a handshake.
+/// Maximum time that the peer may stall a handshake.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -78,13 +78,13 @@ impl Session {
             is_at_end: false,
         };
         let mut session = Session { ssl: SslStream::new(ssl, io)?, deferred_error: None, has_failed: false };
-        let stalled = |_| Error::new(ErrorKind::TimedOut, "it says nothing");
+        let stalled = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out waiting for the peer");
         loop {
             let is_complete = match session.call(SslStream::do_handshake) {
                 Ok(()) => true,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => false,
                 Err(error) => {
-                    // The alert tells the peer why, if it still listens.
+                    // Send the alert on a best-effort basis.
                     let _ = session.send();
                     return Err(match verdict.get() {
                         Some(Err(rejection)) => Error::new(ErrorKind::PermissionDenied, rejection.reason.clone()),
@@ -119,7 +119,7 @@ impl Session {
         }
     }
 
-    /// Decrypts what has arrived. Adds nothing at the end of the stream. Returns whether it stopped for lack of input.
+    /// Decrypts available input into `buffer`, adding nothing at EOF. Returns whether the input was drained.
     pub(crate) fn read(&mut self, buffer: &mut ReadBuf<'_>) -> Result<bool> {
         if let Some(error) = self.deferred_error.take() {
             return Err(error);
@@ -161,7 +161,7 @@ impl Session {
             self.has_failed = true;
             match error.kind() {
                 // OpenSSL waits for input. The caller would wait for the socket, which is writable, and spin.
-                ErrorKind::WouldBlock => Error::new(ErrorKind::InvalidData, "it sent an incomplete TLS handshake message"),
+                ErrorKind::WouldBlock => Error::new(ErrorKind::InvalidData, "peer sent an incomplete TLS handshake message"),
                 _ => error,
             }
         })?;
@@ -169,7 +169,7 @@ impl Session {
         Ok(written)
     }
 
-    /// Sends buffered records. Returns false if the transport does not take all of them now.
+    /// Sends buffered records. Returns false if the transport would block before all are sent.
     pub(crate) fn send(&mut self) -> Result<bool> {
         let BufferedTransport { transport, outgoing, .. } = self.ssl.get_mut();
         while !outgoing.is_empty() {
@@ -192,7 +192,7 @@ impl Session {
     /// Buffers close_notify, once.
     pub(crate) fn close(&mut self) {
         if !self.ssl.get_shutdown().contains(openssl::ssl::ShutdownState::SENT) {
-            // A failed connection ends without it.
+            // A failed connection closes without close_notify.
             let _ = self.call(SslStream::shutdown);
         }
     }
@@ -211,7 +211,7 @@ impl Session {
         self.ssl.get_mut().handshake_messages += ffi::take_handshake_messages();
         result.map_err(|error| match error.code() {
             ErrorCode::WANT_READ if !self.ssl.get_ref().is_at_end => ErrorKind::WouldBlock.into(),
-            ErrorCode::WANT_READ | ErrorCode::ZERO_RETURN => Error::new(ErrorKind::UnexpectedEof, "it closed the connection"),
+            ErrorCode::WANT_READ | ErrorCode::ZERO_RETURN => Error::new(ErrorKind::UnexpectedEof, "peer closed the connection"),
             _ => {
                 self.has_failed = true;
                 explain(error)
@@ -255,11 +255,11 @@ impl Read for BufferedTransport {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
         self.handshake_messages += ffi::take_handshake_messages();
         if self.received.max(self.outgoing.len()) > MAX_CONTROL_BYTES || self.handshake_messages > MAX_HANDSHAKE_MESSAGES {
-            return Err(Error::new(ErrorKind::InvalidData, "it sends too many TLS records without data"));
+            return Err(Error::new(ErrorKind::InvalidData, "peer sent too many TLS records without application data"));
         }
         let length = self.transport.read(buffer)?;
         self.received += length;
-        // OpenSSL would treat the end as fatal, but a half-closed connection can still be written.
+        // OpenSSL would treat EOF as fatal, but a half-closed connection is still writable.
         self.is_at_end = length == 0;
         if self.is_at_end { Err(ErrorKind::WouldBlock.into()) } else { Ok(length) }
     }

@@ -1,4 +1,4 @@
-//! TLS settings: the paths of certificates, and the peers that are accepted.
+//! TLS settings: certificate paths and peer verification rules.
 
 use super::ciphers::ProtocolSettings;
 use super::policy::Policy;
@@ -8,62 +8,62 @@ use std::path::PathBuf;
 /// One side's TLS settings. Files are PEM unless another store format is set.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Settings {
-    /// The certificate presented to clients. It is also presented to servers, unless `own_to_servers` is set.
+    /// The certificate presented to clients. It is also presented to servers, unless `client_identity` is set.
     pub own: Option<CertificateAndKeyPaths>,
-    /// How both of its files are kept.
+    /// Format and password of the certificate and key files.
     pub own_store: StoreFormatAndPassword,
-    /// What is shown to servers instead.
+    /// The certificate presented to servers instead of `identity`.
     pub own_to_servers: Option<CertificateAndKeyPaths>,
-    /// Authorities whose word is taken for others. Without, those that the system trusts.
+    /// The trusted CA certificates. Defaults to the system CA bundle.
     pub authorities: Option<PathBuf>,
-    /// How these are kept.
+    /// Format and password of `ca_file`.
     pub authorities_store: StoreFormatAndPassword,
-    /// A client that is asked for a certificate may have none.
+    /// Accept clients that present no certificate when one is requested.
     pub is_client_certificate_optional: bool,
-    /// Clients must show a certificate.
+    /// Require clients to present a certificate.
     pub require_client_certificate: bool,
-    /// A list of revoked certificates of clients, in PEM or DER.
+    /// The revocation list for client certificates, in PEM or DER.
     pub revoked: Option<PathBuf>,
-    /// It counts for servers that are called, too.
+    /// Also check server certificates against `crl_file`.
     pub are_servers_revoked: bool,
-    /// Which of the certificates that are good are let in.
+    /// Restricts which valid certificates are accepted.
     pub allowed: AllowedNames,
-    /// Whose rules apply to certificates and host names.
+    /// The validation rules for certificates and host names.
     pub policy: Policy,
     /// A client's certificate must match the host that it connects from.
     pub check_client_addresses: bool,
-    /// That check uses only the address, without DNS.
+    /// Check client addresses without DNS lookups.
     pub skip_dns_lookups: bool,
-    /// Any server is spoken to, whatever it shows.
+    /// Skip verification of the server certificate.
     pub trust_any_server: bool,
-    /// Versions and ciphers.
+    /// TLS versions and cipher suites.
     pub protocol: ProtocolSettings,
-    /// What may be spoken over it, the best first (ALPN): `h2`, `http/1.1`.
+    /// ALPN protocols in order of preference, such as `h2` and `http/1.1`.
     pub application_protocols: &'static [&'static str],
 }
 
 /// The paths of a certificate chain and its private key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CertificateAndKeyPaths {
-    /// The file with the certificate.
+    /// The certificate chain file.
     pub certificate: PathBuf,
-    /// The file with the key.
+    /// The private key file.
     pub key: PathBuf,
 }
 
-/// The names that a valid certificate may have.
+/// An allowlist of names for peer certificates.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum AllowedNames {
     /// Any name.
     #[default]
     Anyone,
-    /// Those with one of these common names.
+    /// The common name must be in this list.
     CommonNames(Vec<String>),
-    /// Those for one of these hosts: names or addresses.
+    /// The certificate must be valid for one of these DNS names or IP addresses.
     Hosts(Vec<String>),
 }
 
-/// Where systems keep the authorities that they trust, as Go looks for them.
+/// Locations of the system CA bundle, in Go's search order.
 const SYSTEM: [&str; 6] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -74,7 +74,7 @@ const SYSTEM: [&str; 6] = [
 ];
 
 impl Settings {
-    /// The file with the authorities; `None` if there is none on this machine.
+    /// The configured CA file, or else the system bundle if one exists.
     pub(crate) fn authorities(&self) -> Option<PathBuf> {
         let system = || {
             let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
@@ -83,7 +83,7 @@ impl Settings {
         self.authorities.clone().or_else(system)
     }
 
-    /// Whether clients are asked for a certificate. As in etcd, who names authorities wants that.
+    /// Whether the server requests a client certificate. As in etcd, configuring a CA file implies this.
     pub fn asks_clients(&self) -> bool {
         self.require_client_certificate || self.authorities.is_some()
     }

@@ -9,35 +9,35 @@ use std::path::PathBuf;
 /// The format and password of a key store.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct StoreFormatAndPassword {
-    /// Its format.
+    /// The file format.
     pub kind: StoreKind,
-    /// What opens it.
+    /// The store's password.
     pub password: PasswordSource,
 }
 
-/// A format of files with certificates and keys.
+/// The file format of a key store or trust store.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum StoreKind {
-    /// Text.
+    /// PEM text.
     #[default]
     Pem,
     /// JKS or PKCS12. As in the JDK (`keystore.type.compat`), the content decides which.
     Binary,
 }
 
-/// A password.
+/// The source of a key store password.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub enum PasswordSource {
-    /// There is none.
+    /// No password.
     #[default]
     None,
-    /// This one.
+    /// A literal password.
     Text(String),
-    /// The first line of a file, which is read whenever the store is.
+    /// The first line of a file, reread whenever the store is loaded.
     File(PathBuf),
 }
 
-/// Not to be shown.
+/// Redacts the password.
 impl fmt::Debug for PasswordSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -48,7 +48,7 @@ impl fmt::Debug for PasswordSource {
     }
 }
 
-/// What a store holds.
+/// The entries of a key store.
 #[derive(Default)]
 pub struct KeyStoreContents {
     /// Private keys in PKCS #8, each with its certificate chain in DER.
@@ -58,7 +58,7 @@ pub struct KeyStoreContents {
 }
 
 impl PasswordSource {
-    /// The password; nothing if there is none.
+    /// Returns the password, or an empty string if none is set.
     pub(crate) fn read(&self) -> Result<String, TlsSetupError> {
         match self {
             PasswordSource::None => Ok(String::new()),
@@ -77,10 +77,10 @@ impl KeyStoreContents {
         match bytes {
             [0xfe, 0xed, 0xfe, 0xed, ..] => jks::read(bytes, password),
             [0xce, 0xce, 0xce, 0xce, ..] => {
-                Err("it is in Java's format JCEKS; turn it into PKCS12 with keytool -importkeystore".to_owned())
+                Err("JCEKS key stores are not supported; convert to PKCS12 with keytool -importkeystore".to_owned())
             }
             [0x30, ..] => pkcs12::read(bytes, password),
-            _ => Err("it is neither JKS nor PKCS12; if it is PEM, set the key that ends with Store.type to PEM".to_owned()),
+            _ => Err("file is neither JKS nor PKCS12; if it is PEM, set keyStore.type or trustStore.type to PEM".to_owned()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Connections, encrypted or not: one type for both, so that what is above them is built once.
+//! One stream type for plaintext and TLS connections, so that higher layers are compiled only once.
 
 use super::explain::ProtocolError;
 use super::session::{Session, Transport};
@@ -15,7 +15,7 @@ pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Debug {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + Debug> Socket for S {}
 
-/// A connection.
+/// A plaintext or TLS connection.
 #[derive(Debug)]
 pub struct Stream {
     kind: PlainOrTls,
@@ -43,7 +43,7 @@ enum PlainOrTls {
 }
 
 impl Stream {
-    /// One in the clear.
+    /// Wraps a socket without encryption.
     pub fn plain(socket: impl Socket + 'static) -> Stream {
         Stream { kind: PlainOrTls::Plain(Box::new(socket)), last_words: LastAlert::default() }
     }
@@ -53,7 +53,7 @@ impl Stream {
         Stream { kind: PlainOrTls::Secure(Box::new(session)), last_words }
     }
 
-    /// Whether it is encrypted.
+    /// Whether the connection uses TLS.
     pub fn is_secure(&self) -> bool {
         matches!(self.kind, PlainOrTls::Secure(_))
     }
@@ -73,7 +73,8 @@ impl Stream {
         error
     }
 
-    /// Why nothing more can be written. In TLS 1.3 a server may refuse a client that has long begun, and hangs up once it has said so.
+    /// Looks for a TLS alert that explains a write error. In TLS 1.3, a server may reject a client that has already started
+    /// writing: it sends an alert and closes the connection.
     fn why(&mut self, cx: &mut Context<'_>, error: Error) -> Poll<Error> {
         let mut bytes = [0; 1024];
         while let PlainOrTls::Secure(stream) = &mut self.kind {
@@ -174,7 +175,7 @@ impl AsyncWrite for Session {
     }
 }
 
-/// The session's socket, once it has taken all buffered records.
+/// Flushes all buffered records, then returns the session's socket.
 fn drained<'a>(session: &'a mut Session, cx: &Context<'_>) -> Poll<Result<Pin<&'a mut dyn Socket>>> {
     session.set_waker(cx.waker());
     if !session.send()? {

@@ -8,7 +8,7 @@ use x509_parser::prelude::AttributeTypeAndValue;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerifiedPeerCertificate(pub(crate) Certificate);
 
-/// The parts of a name that RFC 2253 has words for (§2.3), as Java's `X500Principal` takes them.
+/// The attribute type keywords of RFC 2253 §2.3, as used by Java's `X500Principal`.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.7", "L"),
@@ -31,7 +31,7 @@ impl VerifiedPeerCertificate {
     }
 }
 
-/// `CN=alice`.
+/// Formats one attribute, such as `CN=alice`.
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     let (id, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
     let text = match value.tag() {
@@ -52,7 +52,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     }
 }
 
-/// With a backslash before what has a meaning in names.
+/// Escapes the characters that are special in distinguished names.
 fn escaped(text: &str) -> String {
     let inner = text.trim_matches(' ');
     let start = text.len() - text.trim_start_matches(' ').len();

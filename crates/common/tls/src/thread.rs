@@ -1,7 +1,7 @@
-//! A thread for handshakes.
+//! A dedicated thread for TLS handshakes.
 //!
-//! One costs a millisecond where keys are RSA's. After a failure a thousand clients come at once, and a member whose heartbeats waited behind them
-//! would lose its leadership. Files are read there, too: a disk may be slow.
+//! An RSA handshake takes about a millisecond. After a failure, a thousand clients may reconnect at once, and a leader whose
+//! heartbeats queued behind their handshakes would be deposed. File reads also run on this thread, because the disk may be slow.
 
 use std::io::{Error, Result};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-/// How many threads may wait for name servers.
+/// Maximum number of threads blocked on DNS lookups.
 const WAITING: usize = 4;
 
 /// A handle to the handshake thread. The thread ends when the last clone is dropped.
@@ -28,7 +28,7 @@ impl Drop for AbortOnDrop {
 }
 
 impl HandshakeThread {
-    /// Starts it.
+    /// Spawns the thread.
     pub fn start(name: &str) -> Result<HandshakeThread> {
         let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(WAITING).build()?;
         let handle = runtime.handle().clone();
@@ -45,7 +45,7 @@ impl HandshakeThread {
         self.runtime.spawn(task);
     }
 
-    /// Does something there, and waits for it here. It ends when nobody waits any more.
+    /// Runs `work` on the handshake thread and awaits the result. Dropping the future aborts the task.
     pub(crate) async fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> Result<T> {
         let task = self.runtime.spawn(work);
         let _ends = AbortOnDrop(task.abort_handle());

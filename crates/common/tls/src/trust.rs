@@ -1,7 +1,7 @@
 //! The trusted certificates, and path validation (RFC 5280 §6) by OpenSSL.
 //!
-//! OpenSSL tries only the first issuer with a matching name. Go and Java try all, which matters while a CA is rotated.
-//! So each candidate trust anchor gets a validation of its own.
+//! OpenSSL tries only the first issuer with a matching name. Go and Java try all, which matters during CA rotation, so each
+//! candidate trust anchor is validated separately.
 
 use super::algorithms::{check_key, check_signature};
 use super::certificate::{Certificate, date, is_issuer_candidate};
@@ -39,10 +39,10 @@ impl TrustStore {
         &self.trusted
     }
 
-    /// Validates the certificates that a peer presented, its own first.
+    /// Validates the certificates that a peer presented, leaf first.
     pub(crate) fn validate(&self, presented: &[Certificate], usage: Usage) -> Result<(), Rejection> {
         let Some(leaf) = presented.first().filter(|_| presented.len() <= MAX_PRESENTED) else {
-            return Err(Rejection::new(format!("it sent {} certificates; the maximum is {MAX_PRESENTED}", presented.len())));
+            return Err(Rejection::new(format!("peer sent {} certificates; the maximum is {MAX_PRESENTED}", presented.len())));
         };
         check_key(leaf, self.policy).map_err(|problem| Rejection::of(leaf, 0, &problem))?;
         match self.policy {
@@ -89,7 +89,7 @@ impl TrustStore {
         self.policy.check(&path.ok_or_else(unknown_issuer)?, usage)
     }
 
-    /// A trusted certificate, reduced to the fields that the original uses.
+    /// A trusted certificate, reduced to the fields that Go or Java uses.
     ///
     /// Java ignores an anchor's validity and constraints. Go enforces them, but treats the authority key identifier as a hint.
     fn anchor(&self, trusted: &Certificate, child: &Certificate) -> Result<X509, ErrorStack> {
@@ -148,8 +148,8 @@ fn validate_path(leaf: &X509, untrusted: &[&Certificate], anchor: &X509) -> Resu
     })?
 }
 
-/// OpenSSL takes a certificate with its CA's subject and no key identifiers for self-signed, and builds no path.
-/// Go's tools issue such certificates.
+/// OpenSSL treats a certificate as self-signed, and builds no path, if it has its CA's subject and no key identifiers. Go's tools
+/// issue such certificates.
 fn resembles_self_signed(leaf: &Certificate, trusted: &Certificate) -> bool {
     let has_constraints = [leaf, trusted].iter().any(|certificate| {
         certificate.fields().extensions().iter().any(|extension| {
@@ -159,7 +159,7 @@ fn resembles_self_signed(leaf: &Certificate, trusted: &Certificate) -> bool {
     is_issuer_candidate(&leaf.x509, &leaf.x509) && !has_constraints
 }
 
-/// Has OpenSSL check the signature, and then each certificate alone. That is a full validation if there are no constraints.
+/// Verifies the signature, then validates each certificate individually. Without constraints, this equals full path validation.
 fn validate_direct_issue(leaf: &X509, anchor: &X509) -> Result<Vec<X509>, Rejection> {
     if !leaf.verify(&*anchor.public_key()?).unwrap_or(false) {
         return Err(unknown_issuer());
@@ -173,14 +173,14 @@ fn has_same_subject_and_key(one: &Certificate, other: &Certificate) -> bool {
 }
 
 fn unknown_issuer() -> Rejection {
-    let reason = "its certificate is signed by none of the authorities that are trusted here".to_owned();
+    let reason = "peer certificate is not signed by a trusted CA".to_owned();
     Rejection { code: codes::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY, reason }
 }
 
 fn explain(context: &X509StoreContextRef) -> Rejection {
     let error = context.error();
     let Some(certificate) = context.current_cert().and_then(|x509| Certificate::new(x509.to_owned())) else {
-        return Rejection::new(format!("its certificate chain is invalid: {error}"));
+        return Rejection::new(format!("peer certificate chain is invalid: {error}"));
     };
     let validity = certificate.fields().validity().clone();
     let (code, problem) = match error.as_raw() {
@@ -188,7 +188,7 @@ fn explain(context: &X509StoreContextRef) -> Rejection {
         | codes::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT
         | codes::X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN
         | codes::X509_V_ERR_CERT_SIGNATURE_FAILURE => return unknown_issuer(),
-        code @ codes::X509_V_ERR_CERT_HAS_EXPIRED => (code, format!("has expired on {}", date(validity.not_after))),
+        code @ codes::X509_V_ERR_CERT_HAS_EXPIRED => (code, format!("expired on {}", date(validity.not_after))),
         codes::X509_V_ERR_CERT_NOT_YET_VALID => {
             (codes::X509_V_ERR_CERT_HAS_EXPIRED, format!("is not valid before {}", date(validity.not_before)))
         }

@@ -40,14 +40,14 @@ impl Verifier {
         })
     }
 
-    /// Makes the handshake depend on this verifier. With a `host`, the certificate must be for it.
+    /// Installs this verifier on a connection. If `host` is given, the certificate must be valid for it.
     pub(crate) fn attach(self: Arc<Self>, ssl: &mut Ssl, host: Option<String>) -> Verdict {
         let verdict = Verdict::default();
         let shared = verdict.clone();
         // The connection's own trust store is empty, so its result is ignored. Renegotiation is off: there is one chain.
         ssl.set_verify_callback(self.mode, move |_, context| {
             let result = shared.get_or_init(|| self.verify(ffi::presented_certificates(context), host.as_deref()));
-            // Errors of paths that were tried must not be taken for errors of the connection.
+            // Clear the errors from failed candidate paths, so they are not mistaken for connection errors.
             drop(ErrorStack::get());
             ffi::set_error(context, result.as_ref().map_or_else(|rejection| rejection.code, |_| openssl_sys::X509_V_OK));
             result.is_ok()
@@ -57,19 +57,19 @@ impl Verifier {
 
     fn verify(&self, presented: Vec<X509>, host: Option<&str>) -> Result<Certificate, Rejection> {
         let presented: Option<Vec<Certificate>> = presented.into_iter().map(Certificate::new).collect();
-        let mut presented = presented.ok_or_else(|| Rejection::new("its certificate is malformed".to_owned()))?;
+        let mut presented = presented.ok_or_else(|| Rejection::new("peer certificate is malformed".to_owned()))?;
         self.trust.validate(&presented, self.usage)?;
         if presented.iter().any(|certificate| self.revoked.contains(certificate)) {
             return Err(Rejection {
                 code: openssl_sys::X509_V_ERR_CERT_REVOKED,
-                reason: "its certificate was revoked".to_owned(),
+                reason: "peer certificate was revoked".to_owned(),
             });
         }
         let leaf = presented.swap_remove(0);
         self.check_allowed(&leaf)?;
         if let Some(host) = host.filter(|host| !self.policy.is_for(&leaf, host)) {
             let named = self.policy.describe_hosts(&leaf);
-            return Err(Rejection::new(format!("its certificate is for {named}, and not for {host}")));
+            return Err(Rejection::new(format!("peer certificate is valid for {named}, not {host}")));
         }
         Ok(leaf)
     }
@@ -84,8 +84,8 @@ impl Verifier {
         };
         let (name, (hosts, addresses)) = (leaf.common_name().unwrap_or_default(), leaf.hosts());
         Err(Rejection::new(format!(
-            "client certificate authentication failed: its certificate is valid, but its common name {name:?} and its hosts \
-             {hosts:?} {addresses:?} match none of the {kind} {}",
+            "client certificate authentication failed: the certificate is valid, but its common name {name:?} and hosts \
+             {hosts:?} {addresses:?} match none of the allowed {kind}: {}",
             allowed.join(", ")
         )))
     }

@@ -1,4 +1,4 @@
-//! Who is let in, and what is told to whoever is not.
+//! Peer verification, and the errors that each side reports on rejection.
 
 use std::fs;
 use std::io::{Error, ErrorKind, Result};
@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// An authority, and a folder with its certificate and those that it has issued.
+/// A test CA, with a directory for its own and its issued certificates.
 struct Pki {
     folder: tempfile::TempDir,
     issuer: Issuer,
@@ -24,16 +24,16 @@ struct Pki {
 
 impl Pki {
     fn new() -> Pki {
-        let folder = tempfile::tempdir().expect("the temporary folder can be written");
-        let issuer = Issuer::new("test authority", HOUR).expect("random numbers");
-        issuer.issued.write(folder.path(), "ca").expect("the folder can be written");
+        let folder = tempfile::tempdir().expect("create temp dir");
+        let issuer = Issuer::new("test authority", HOUR).expect("generate CA");
+        issuer.issued.write(folder.path(), "ca").expect("write CA files");
         Pki { folder, issuer }
     }
 
     fn issue(&self, common_name: &str, hosts: &[&str]) -> CertificateAndKeyPaths {
         let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
-        let issued = self.issuer.issue(CertificateParams { common_name, hosts: &hosts, good_for: HOUR }).expect("random numbers");
-        issued.write(self.folder.path(), common_name).expect("the folder can be written")
+        let issued = self.issuer.issue(CertificateParams { common_name, hosts: &hosts, good_for: HOUR }).expect("issue certificate");
+        issued.write(self.folder.path(), common_name).expect("write certificate files")
     }
 
     fn authority(&self) -> Option<PathBuf> {
@@ -50,54 +50,54 @@ fn showing(own: CertificateAndKeyPaths, authorities: Option<PathBuf>) -> Setting
 }
 
 fn acceptor(settings: Settings) -> Acceptor {
-    Acceptor::new(settings, HandshakeThread::start("test").expect("a thread")).expect("the files are right")
+    Acceptor::new(settings, HandshakeThread::start("test").expect("start handshake thread")).expect("create acceptor")
 }
 
-/// Lets the two talk: what each of them has in the end.
+/// Connects the client to the server. Returns the server's and the client's result.
 async fn meet(server: &Acceptor, client: &Connector, name: &str) -> (Result<ClientCertificateIdentity>, Result<()>) {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
-    let there = listener.local_addr().expect("it is bound");
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("bind");
+    let there = listener.local_addr().expect("local address");
     let serving = async {
         let (socket, from) = listener.accept().await?;
         let (mut stream, caller) = server.accept(socket, from.ip(), |socket| socket).await?;
         stream.write_all(b"!").await?;
         stream.flush().await?;
-        // The client hangs up once it has heard that.
+        // Wait for the client to read the byte and disconnect.
         let _ = stream.read(&mut [0]).await;
         Ok(caller)
     };
     let calling = async {
         let mut stream = client.connect(TcpStream::connect(there).await?, name).await?;
-        // In TLS 1.3 a server may refuse a client that has long begun.
-        if stream.read(&mut [0]).await? == 1 { Ok(()) } else { Err(Error::other("it hung up")) }
+        // In TLS 1.3, the server may reject a client after the client has completed its handshake.
+        if stream.read(&mut [0]).await? == 1 { Ok(()) } else { Err(Error::other("server closed the connection")) }
     };
     tokio::join!(serving, calling)
 }
 
 fn words<T: std::fmt::Debug>(result: Result<T>) -> String {
-    result.expect_err("it is refused").to_string()
+    result.expect_err("connection should be rejected").to_string()
 }
 
 #[tokio::test]
 async fn a_client_with_a_certificate_is_known_by_its_name_and_one_without_gets_in_nowhere() {
     let pki = Pki::new();
     let server = acceptor(showing(pki.issue("server", &["127.0.0.1", "localhost"]), pki.authority()));
-    let known = Connector::new(showing(pki.issue("alice", &[]), pki.authority()), None).expect("the files are right");
+    let known = Connector::new(showing(pki.issue("alice", &[]), pki.authority()), None).expect("create connector");
     for name in ["127.0.0.1", "localhost"] {
         let (caller, heard) = meet(&server, &known, name).await;
-        assert_eq!(caller.expect("it is let in").common_name.as_deref(), Some("alice"));
-        heard.expect("it is answered");
+        assert_eq!(caller.expect("server accepts").common_name.as_deref(), Some("alice"));
+        heard.expect("client connects");
     }
     let bare = Settings { authorities: pki.authority(), ..Settings::default() };
-    let (caller, heard) = meet(&server, &Connector::new(bare, None).expect("the files are right"), "127.0.0.1").await;
-    assert_eq!(words(caller), "it shows no certificate, and needs one");
-    assert!(words(heard).contains("it wants a certificate"));
+    let (caller, heard) = meet(&server, &Connector::new(bare, None).expect("create connector"), "127.0.0.1").await;
+    assert_eq!(words(caller), "client did not present the required certificate");
+    assert!(words(heard).contains("server requires a client certificate"));
 
     let foreign = Pki::new();
     let stranger = showing(foreign.issue("alice", &[]), pki.authority());
-    let (caller, heard) = meet(&server, &Connector::new(stranger, None).expect("the files are right"), "127.0.0.1").await;
-    assert!(words(caller).contains("signed by none of the authorities"));
-    assert!(words(heard).contains("does not trust the authority"));
+    let (caller, heard) = meet(&server, &Connector::new(stranger, None).expect("create connector"), "127.0.0.1").await;
+    assert!(words(caller).contains("not signed by a trusted CA"));
+    assert!(words(heard).contains("does not trust the CA"));
 }
 
 #[tokio::test]
@@ -105,15 +105,15 @@ async fn a_server_must_be_who_was_called() {
     let pki = Pki::new();
     let server = acceptor(showing(pki.issue("server", &["127.0.0.2", "m1.example"]), None));
     let trusting = |authorities, trust_any_server| {
-        Connector::new(Settings { authorities, trust_any_server, ..Settings::default() }, None).expect("the files are right")
+        Connector::new(Settings { authorities, trust_any_server, ..Settings::default() }, None).expect("create connector")
     };
     let (_, heard) = meet(&server, &trusting(pki.authority(), false), "127.0.0.1").await;
-    assert_eq!(words(heard), "its certificate is for m1.example, 127.0.0.2, and not for 127.0.0.1");
+    assert_eq!(words(heard), "peer certificate is valid for m1.example, 127.0.0.2, not 127.0.0.1");
     let foreign = Pki::new();
     let (_, heard) = meet(&server, &trusting(foreign.authority(), false), "127.0.0.2").await;
-    assert!(words(heard).contains("signed by none of the authorities"));
+    assert!(words(heard).contains("not signed by a trusted CA"));
     let (_, heard) = meet(&server, &trusting(None, true), "127.0.0.1").await;
-    heard.expect("anybody will do");
+    heard.expect("verification is disabled");
 }
 
 #[tokio::test]
@@ -121,7 +121,7 @@ async fn a_good_certificate_may_not_be_enough() {
     let pki = Pki::new();
     let own = pki.issue("server", &["127.0.0.1"]);
     let calling = |name: &str, hosts: &[&str]| {
-        Connector::new(showing(pki.issue(name, hosts), pki.authority()), None).expect("the files are right")
+        Connector::new(showing(pki.issue(name, hosts), pki.authority()), None).expect("create connector")
     };
     let (alice, bob) = (calling("alice", &["a.example"]), calling("bob", &["127.0.0.9"]));
     for allowed in [AllowedNames::CommonNames(vec!["alice".to_owned()]), AllowedNames::Hosts(vec!["a.example".to_owned()])] {
@@ -130,7 +130,7 @@ async fn a_good_certificate_may_not_be_enough() {
         assert!(words(meet(&server, &bob, "127.0.0.1").await.0).contains("client certificate authentication failed"));
     }
     let server = acceptor(Settings { check_client_addresses: true, ..showing(own, pki.authority()) });
-    assert!(words(meet(&server, &bob, "127.0.0.1").await.0).contains("is for 127.0.0.9, and it calls from 127.0.0.1"));
+    assert!(words(meet(&server, &bob, "127.0.0.1").await.0).contains("is valid for 127.0.0.9, but the connection comes from 127.0.0.1"));
     assert!(meet(&server, &calling("carol", &["127.0.0.1"]), "127.0.0.1").await.0.is_ok());
     assert!(meet(&server, &calling("dave", &["localhost"]), "127.0.0.1").await.0.is_ok());
     assert!(meet(&server, &calling("eve", &[]), "127.0.0.1").await.0.is_ok());
@@ -142,17 +142,17 @@ async fn changed_files_are_in_force_at_the_next_handshake_unless_they_are_broken
     let own = old.issue("server", &["127.0.0.1"]);
     let server = acceptor(showing(own.clone(), old.authority()));
     let client =
-        |pki: &Pki| Connector::new(showing(pki.issue("alice", &[]), pki.authority()), None).expect("the files are right");
+        |pki: &Pki| Connector::new(showing(pki.issue("alice", &[]), pki.authority()), None).expect("create connector");
     let (before, after) = (client(&old), client(&new));
     assert!(meet(&server, &before, "127.0.0.1").await.1.is_ok());
 
-    let put = |from: &Path, to: &Path| fs::copy(from, to).map(drop).expect("the folder can be written");
+    let put = |from: &Path, to: &Path| fs::copy(from, to).map(drop).expect("copy file");
     let issued = new.issue("server", &["127.0.0.1"]);
-    // A new certificate with the old key is not taken, and neither is half a file.
+    // Neither a new certificate with the old key nor a truncated file is loaded.
     put(&issued.certificate, &own.certificate);
     assert!(meet(&server, &before, "127.0.0.1").await.1.is_ok());
     put(&issued.key, &own.key);
-    fs::write(old.path("ca.pem"), "-----BEGIN CERTIFICATE-----\nMIIB").expect("the folder can be written");
+    fs::write(old.path("ca.pem"), "-----BEGIN CERTIFICATE-----\nMIIB").expect("write CA file");
     assert!(meet(&server, &before, "127.0.0.1").await.0.is_ok());
 
     put(&new.path("ca.pem"), &old.path("ca.pem"));
@@ -164,12 +164,12 @@ async fn changed_files_are_in_force_at_the_next_handshake_unless_they_are_broken
 fn files_that_cannot_be_used_are_named_with_what_would_be_right() {
     let pki = Pki::new();
     let own = pki.issue("server", &["127.0.0.1"]);
-    let read = |path: &Path| fs::read_to_string(path).expect("it was written");
+    let read = |path: &Path| fs::read_to_string(path).expect("read file");
     let (certificate, key) = (read(&own.certificate), read(&own.key));
     let started = |certificate: &str, key: &str| {
-        fs::write(&own.certificate, certificate).expect("the folder can be written");
-        fs::write(&own.key, key).expect("the folder can be written");
-        let thread = HandshakeThread::start("test").expect("a thread");
+        fs::write(&own.certificate, certificate).expect("write certificate");
+        fs::write(&own.key, key).expect("write key");
+        let thread = HandshakeThread::start("test").expect("start handshake thread");
         Acceptor::new(showing(own.clone(), None), thread).map(drop).map_err(|error| error.to_string())
     };
     let chain = format!("{certificate}{}", read(&pki.path("ca.pem")));
@@ -177,7 +177,7 @@ fn files_that_cannot_be_used_are_named_with_what_would_be_right() {
     for good in [certificate.clone(), certificate.replace('\n', "\r\n"), format!("\u{feff}{certificate}"), talkative, chain] {
         assert_eq!(started(&good, &key), Ok(()), "{good}");
     }
-    assert_eq!(started(&format!("{certificate}{key}"), &format!("{certificate}{key}")), Ok(()), "both in one file");
+    assert_eq!(started(&format!("{certificate}{key}"), &format!("{certificate}{key}")), Ok(()), "certificate and key in one file");
 
     let other = read(&pki.issue("other", &[]).key);
     let encrypted = key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
@@ -186,14 +186,14 @@ fn files_that_cannot_be_used_are_named_with_what_would_be_right() {
     let damaged = certificate.replace("MII", "MI-");
     let (certificate, key) = (certificate.as_str(), key.as_str());
     for (certificate, key, file, words) in [
-        (certificate, other.as_str(), "server-key.pem", "this key does not belong to the certificate in"),
-        (turned.as_str(), key, "server-key.pem", "which is the first of several in its file"),
+        (certificate, other.as_str(), "server-key.pem", "private key does not match the certificate in"),
+        (turned.as_str(), key, "server-key.pem", "the first of several in that file"),
         (certificate, encrypted.as_str(), "server-key.pem", "is encrypted"),
         (certificate, older, "server-key.pem", "openssl pkey -in"),
-        (certificate, certificate, "server-key.pem", "it holds no key"),
-        (key, key, "server.pem", "it holds no certificate"),
-        (&certificate[..200], key, "server.pem", "it is cut short"),
-        (damaged.as_str(), key, "server.pem", "no base64"),
+        (certificate, certificate, "server-key.pem", "no private key found"),
+        (key, key, "server.pem", "no certificate found"),
+        (&certificate[..200], key, "server.pem", "file is truncated"),
+        (damaged.as_str(), key, "server.pem", "invalid base64"),
     ] {
         let said = started(certificate, key).expect_err(words);
         assert!(said.contains(words) && said.contains(file), "{said}");
@@ -204,32 +204,32 @@ fn files_that_cannot_be_used_are_named_with_what_would_be_right() {
 async fn who_says_nothing_or_speaks_no_tls_holds_nobody_up() {
     let pki = Pki::new();
     let server = acceptor(showing(pki.issue("server", &["127.0.0.1"]), None));
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
-    let there = listener.local_addr().expect("it is bound");
-    let _silent = TcpStream::connect(there).await.expect("it listens");
-    let (socket, from) = listener.accept().await.expect("somebody came");
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("bind");
+    let there = listener.local_addr().expect("local address");
+    let _silent = TcpStream::connect(there).await.expect("connect");
+    let (socket, from) = listener.accept().await.expect("accept");
     let waiting = server.clone();
     let waiting = tokio::spawn(async move { waiting.accept(socket, from.ip(), |socket| socket).await.map(drop) });
-    let mut plain = TcpStream::connect(there).await.expect("it listens");
-    plain.write_all(b"GET / HTTP/1.1\r\n\r\n").await.expect("it is connected");
-    let (socket, from) = listener.accept().await.expect("somebody came");
-    assert_eq!(words(server.accept(socket, from.ip(), |socket| socket).await.map(drop)), "it does not speak TLS");
+    let mut plain = TcpStream::connect(there).await.expect("connect");
+    plain.write_all(b"GET / HTTP/1.1\r\n\r\n").await.expect("send request");
+    let (socket, from) = listener.accept().await.expect("accept");
+    assert_eq!(words(server.accept(socket, from.ip(), |socket| socket).await.map(drop)), "peer is not using TLS");
     let client = Settings { authorities: pki.authority(), ..Settings::default() };
-    let client = Connector::new(client, None).expect("the files are right");
+    let client = Connector::new(client, None).expect("create connector");
     assert!(meet(&server, &client, "127.0.0.1").await.1.is_ok());
     assert!(!waiting.is_finished());
     waiting.abort();
 }
 
-/// Its refusal is there before the connection fails, but whoever has nothing to read does not look.
+/// The alert arrives before the write fails, but a client that only writes would never read it.
 #[tokio::test]
 async fn whoever_writes_to_a_server_that_hung_up_hears_why() {
     let pki = Pki::new();
     let server = acceptor(showing(pki.issue("server", &["127.0.0.1"]), pki.authority()));
     let bare = Settings { authorities: pki.authority(), ..Settings::default() };
-    let client = Connector::new(bare, None).expect("the files are right");
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
-    let there = listener.local_addr().expect("it is bound");
+    let client = Connector::new(bare, None).expect("create connector");
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("bind");
+    let there = listener.local_addr().expect("local address");
     let serving = async {
         let (socket, from) = listener.accept().await?;
         server.accept(socket, from.ip(), |socket| socket).await.map(|_| ())
@@ -245,13 +245,13 @@ async fn whoever_writes_to_a_server_that_hung_up_hears_why() {
         written
     };
     let (refused, heard) = tokio::join!(serving, calling);
-    assert_eq!(words(refused), "it shows no certificate, and needs one");
-    assert!(words(heard).contains("it wants a certificate"));
-    assert!(client.last_words().is_some_and(|words| words.contains("it wants a certificate")));
-    assert_eq!(client.last_words(), None, "they are told once");
+    assert_eq!(words(refused), "client did not present the required certificate");
+    assert!(words(heard).contains("server requires a client certificate"));
+    assert!(client.last_words().is_some_and(|words| words.contains("server requires a client certificate")));
+    assert_eq!(client.last_words(), None, "alert is returned only once");
 }
 
-/// A socket to somebody who takes nothing more and says nothing more, as whoever watches over it sees it.
+/// A socket to an unresponsive peer: every write fails with a timeout.
 #[derive(Debug)]
 struct Stuck(TcpStream);
 
@@ -279,20 +279,20 @@ impl AsyncWrite for Stuck {
 async fn a_connection_that_is_given_up_ends_though_the_other_end_is_silent() {
     let pki = Pki::new();
     let server = acceptor(showing(pki.issue("server", &["localhost"]), pki.authority()));
-    let client = Connector::new(showing(pki.issue("alice", &[]), pki.authority()), None).expect("the files are right");
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
-    let there = listener.local_addr().expect("it is bound");
+    let client = Connector::new(showing(pki.issue("alice", &[]), pki.authority()), None).expect("create connector");
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("bind");
+    let there = listener.local_addr().expect("local address");
     let calling = async { client.connect(TcpStream::connect(there).await?, "localhost").await };
     let serving = async {
         let (socket, from) = listener.accept().await?;
         server.accept(socket, from.ip(), Stuck).await
     };
     let (silent, accepted) = tokio::join!(calling, serving);
-    let (_silent, (mut stream, _)) = (silent.expect("it is let in"), accepted.expect("it is let in"));
+    let (_silent, (mut stream, _)) = (silent.expect("client connects"), accepted.expect("server accepts"));
     let written = async {
         stream.write_all(b"!").await?;
         stream.flush().await
     };
-    let ended = tokio::time::timeout(Duration::from_secs(10), written).await.expect("it ends");
-    assert_eq!(ended.expect_err("nothing was taken").kind(), ErrorKind::TimedOut);
+    let ended = tokio::time::timeout(Duration::from_secs(10), written).await.expect("write must not hang");
+    assert_eq!(ended.expect_err("write should fail").kind(), ErrorKind::TimedOut);
 }
