@@ -25,17 +25,16 @@ fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> Result<String, St
     let backup = give_to_etcd(data_dir, wal_dir.as_deref()).map_err(|error| error.to_string())?;
     let directory = data_dir.display();
     let log = wal_dir.map_or_else(String::new, |wal_dir| {
-        format!(", but without --wal-dir={}: its log is in {directory}/member/wal", wal_dir.display())
+        format!(", but without --wal-dir={}: the WAL is now in {directory}/member/wal", wal_dir.display())
     });
     let quota = quota_for(data_dir).map_or_else(String::new, |bytes| {
         format!(
-            " Go etcd allows 2 GiB of data by default, and takes no writes beyond that: \
-             start it with --quota-backend-bytes={bytes}."
+            " Go etcd rejects writes above its default quota of 2 GiB, so also pass --quota-backend-bytes={bytes}."
         )
     });
     Ok(format!(
-        "{directory} is Go etcd's now. Start it with the same flags{log}.{quota}\n\
-         Quorate's files are in {}, and out of date as soon as Go etcd has started. Delete them when all is well.",
+        "Converted {directory} for Go etcd. Start Go etcd with the same flags{log}.{quota}\nQuorate's files are kept in {}. \
+         They become stale once Go etcd starts; delete them after verifying that the member is healthy.",
         backup.display()
     ))
 }
@@ -55,18 +54,18 @@ fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &Reco
     let directory = data_dir.display();
     if summary.is_alone() {
         return Ok(format!(
-            "{directory}: {} is the only member of its cluster already. Start it as before.",
+            "{directory}: {} is already the only member of its cluster. Start it as before.",
             summary.member.name
         ));
     }
     let next = if *yes {
         format!(
-            "{} is now the only member of its cluster. Start it as before. Put the folders of the others aside \
-             before you add new members with `quorate member add`.",
+            "{} is now the only member of its cluster. Start it as before. Move the data directories of the removed members \
+             aside before adding new members with `quorate member add`.",
             summary.member.name
         )
     } else {
-        format!("Nothing was changed. To go on with this member alone: quorate recover {directory} --yes")
+        format!("Nothing was changed. To remove all other members, run: quorate recover {directory} --yes")
     };
     Ok(format!("{}\n\n{next}", describe(&summary)))
 }
@@ -80,7 +79,7 @@ fn describe(summary: &StoppedMemberSummary) -> String {
         .map(|other| {
             format!(
                 "{} ({:x}, {})",
-                if other.name.is_empty() { "one that never started" } else { &other.name },
+                if other.name.is_empty() { "unstarted member" } else { &other.name },
                 other.id,
                 other.peer_urls.join(", ")
             )
@@ -88,11 +87,11 @@ fn describe(summary: &StoppedMemberSummary) -> String {
         .collect();
     let uncommitted = last.index.saturating_sub(*committed);
     let mut text = format!(
-        "{} is {identity}. Its log ends with entry {} of term {}{}.\nThe others: {}.\n\n\
-         What the others acknowledged after that entry is lost. If the folder of one of them is left, \
-         look at it, too. The log that ends with the higher term has more; of equal terms, the one with the higher entry.\n\
-         Stop the others for good before this one goes on: \
-         a Go etcd member that reaches it takes itself for removed, and does not start again.",
+        "{} is {identity}. Its log ends with entry {} of term {}{}.\nOther members: {}.\n\nRecovery loses any writes that \
+         the other members acknowledged after that entry. If one of their data directories survives, inspect it too. The \
+         most recent log has the highest last term or, if the terms are equal, the highest last index.\nPermanently stop the \
+         other members before starting this one: a Go etcd member that connects to it concludes that it was removed, and \
+         cannot be restarted.",
         member.name,
         last.index,
         last.epoch,
@@ -101,8 +100,8 @@ fn describe(summary: &StoppedMemberSummary) -> String {
     );
     if uncommitted > 0 {
         text.push_str(&format!(
-            "\nIt is not known whether the last {uncommitted} entries were acknowledged. \
-             They stay, so a write may be there although its client got an error."
+            "\nThe last {uncommitted} entries are not known to be committed. They are kept, so a write may be present even \
+             though its client received an error."
         ));
     }
     text

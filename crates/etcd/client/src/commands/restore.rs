@@ -42,8 +42,8 @@ fn print_report(options: &RestoreOptions, report: &RestoreReport) {
     match from {
         RestoredFrom::Copies { found, taken, .. } => {
             for (number, found) in found.iter().enumerate() {
-                let taken = if number == *taken { ": taken, no other goes further" } else { "" };
-                let ends = if found.without_log { "without its log, whose data file ends with" } else { "whose log ends with" };
+                let taken = if number == *taken { " (selected: most recent)" } else { "" };
+                let ends = if found.without_log { "no WAL, data file ends with" } else { "log ends with" };
                 println!("{}: {}, {ends} entry {}{taken}", found.copy.display(), found.identity, found.last);
             }
         }
@@ -54,19 +54,20 @@ fn print_report(options: &RestoreOptions, report: &RestoreReport) {
     }
     println!("{}: {identity}, with {keys} keys at revision {revision}, checksum {hash}", options.member.data_dir.display());
     if let Some(directory) = &options.member.wal_dir {
-        println!("Its log is there, too. Start it with --wal-dir={}: then the log moves.", directory.display());
+        println!("The WAL is in the data directory. Start the member with --wal-dir={} to move it.", directory.display());
     }
     if let (false, RestoredFrom::Copies { voters, .. }) = (from.is_complete(), from) {
         println!(
-            "Warning: these are not whole copies of a majority of the {} members that vote. What was acknowledged last may be missing.",
+            "Warning: complete copies from a majority of the {} voting members were not provided. The most recent \
+             acknowledged writes may be missing.",
             voters.len()
         );
     }
     if options.member.initial_cluster.len() > 1 {
         let same = if matches!(from, RestoredFrom::Snapshot { .. }) { "snapshot" } else { "copies" };
         println!(
-            "Restore the other members from the same {same} and with the same --initial-cluster: members that begin with other data would be \
-             another cluster, and refuse this one."
+            "Restore the other members from the same {same} and with the same --initial-cluster: members restored from \
+             different data form a different cluster and reject this member."
         );
     }
 }

@@ -156,18 +156,18 @@ mod tests {
     #[test]
     fn parses_all_three_sections() {
         let input = "mod(\"k 1\") > \"5\"\nvalue(\"k\") = \"a\\\"b\"\n\nput 'k 1' \"a b\" --lease 1f\ndel --prefix old/\n\nget k -w json\n\n";
-        let request = parse(input).expect("it is well formed");
+        let request = parse(input).expect("valid transaction");
         assert_eq!(
             (request.compare[0].key.as_ref(), &request.compare[0].target_union),
             (&b"k 1"[..], &Some(TargetUnion::ModRevision(5)))
         );
         assert_eq!(request.compare[1].target_union, Some(TargetUnion::Value("a\"b".into())));
-        let Some(Request::RequestPut(put)) = &request.success[0].request else { panic!("a put comes first") };
+        let Some(Request::RequestPut(put)) = &request.success[0].request else { panic!("expected a put") };
         assert_eq!((put.key.as_ref(), put.value.as_ref(), put.lease), (&b"k 1"[..], &b"a b"[..], 31));
-        let Some(Request::RequestDeleteRange(del)) = &request.success[1].request else { panic!("then a delete") };
+        let Some(Request::RequestDeleteRange(del)) = &request.success[1].request else { panic!("expected a delete") };
         assert_eq!((del.key.as_ref(), del.range_end.as_ref()), (&b"old/"[..], &b"old0"[..]));
         assert!(matches!(&request.failure[..], [RequestOp { request: Some(Request::RequestRange(_)) }]));
-        assert_eq!(parse("\nput k v").expect("no comparison is needed").success.len(), 1);
+        assert_eq!(parse("\nput k v").expect("comparisons are optional").success.len(), 1);
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl Printer {
                 let role = status.as_ref().map_or("down", role).to_owned();
                 [endpoint, id, role, term, index, applied, version, status.unwrap_or_default().errors.join(" ")]
             });
-            return self.rows(["endpoint", "member", "role", "term", "committed", "applied", "version", "trouble"], rows);
+            return self.rows(["endpoint", "member", "role", "term", "committed", "applied", "version", "errors"], rows);
         }
         let up: Vec<_> = statuses.into_iter().filter_map(|(endpoint, status)| Some((endpoint, status?))).collect();
         match self.format {

@@ -20,7 +20,7 @@ impl Printer {
             Format::Columns => {
                 let rows = members.map(|Member { id, name, peer_ur_ls: peers, client_ur_ls: clients, is_learner }| {
                     let name = if name.is_empty() { "(not started)" } else { name };
-                    let votes = if *is_learner { "no, it learns" } else { "yes" };
+                    let votes = if *is_learner { "no (learner)" } else { "yes" };
                     [name.to_owned(), format!("{id:x}"), peers.join(" "), clients.join(" "), votes.to_owned()]
                 });
                 self.rows(["member", "ID", "peers", "clients", "votes"], rows)
@@ -59,11 +59,12 @@ impl Printer {
         }
         let has_other_learner = members.iter().any(|member| member.is_learner && member.id != added.id);
         let role = match (request.is_learner, has_other_learner) {
-            (true, _) => "It is a learner until `quorate member promote`",
-            (false, false) => "It votes as soon as it has caught up",
-            (false, true) => "Beside a learner, it counts for the quorum from now on: start it soon",
+            (true, _) => "It remains a learner until you run `quorate member promote`",
+            (false, false) => "It becomes a voter once it has caught up",
+            (false, true) => "Because the cluster already has a learner, the new member counts toward the quorum immediately, so start \
+                 it promptly",
         };
-        let text = format!("{summary}. {role}. To start it, on its machine:\n\n{}\n", start_command(name, added, members));
+        let text = format!("{summary}. {role}. To start it, run on its host:\n\n{}\n", start_command(name, added, members));
         self.text(&MemberListResponse { header: response.header, members: members.clone() }, &text)
     }
 
@@ -108,7 +109,7 @@ pub(super) fn start_command(name: &str, added: &Member, members: &[Member]) -> S
     };
     let clients = added.peer_ur_ls.iter().filter_map(client_url).collect::<Vec<_>>().join(",");
     let tls_hint = if uses_tls || peers.contains("https://") {
-        "\n\nAdd the flags for certificates, as the other members have them: --cert-file, --key-file, --peer-cert-file, …"
+        "\n\nAdd the same TLS flags as on the other members: --cert-file, --key-file, --peer-cert-file, …"
     } else {
         ""
     };
