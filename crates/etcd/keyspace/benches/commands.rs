@@ -1,4 +1,4 @@
-//! What the state machine does in a second: puts, ranges and transactions over a hundred thousand keys, their changes in memory.
+//! Throughput of puts, ranges and transactions on an in-memory keyspace with 100,000 keys.
 
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
@@ -14,7 +14,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const KEYS: u64 = 100_000;
 
-/// A keyspace, and the number of the last command.
+/// A keyspace and its last applied index.
 struct Store {
     machine: Keyspace<MemoryValues>,
     applied: u64,
@@ -25,7 +25,7 @@ fn key(number: u64) -> Bytes {
     format!("/registry/pods/default/{number:012}").into()
 }
 
-/// Numbers that jump about, as clients' keys do.
+/// Maps sequential numbers to pseudo-random keys, like a client workload.
 fn scattered(number: u64) -> u64 {
     number.wrapping_mul(2_654_435_761) % KEYS
 }
@@ -46,11 +46,11 @@ impl Store {
     fn apply(&mut self, command: Command) {
         self.applied += 1;
         let answer = self.machine.apply(Position::new(1, self.applied), command, &mut Vec::new());
-        black_box(answer.expect("nothing is refused"));
+        black_box(answer.expect("command succeeds"));
     }
 
     fn read(&self, query: Query) {
-        black_box(self.machine.read(query).expect("nothing is refused"));
+        black_box(self.machine.read(query).expect("query succeeds"));
     }
 }
 

@@ -1,31 +1,30 @@
-//! Alarms, and what they forbid.
+//! Alarms and the restrictions they impose.
 
 use crate::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, KeyspaceError, Op};
 use alloc::vec;
 use alloc::vec::Vec;
 use consensus::SmallSet;
 
-/// The raised alarms. They go through the log and decide what later commands do, so all members must hold the same.
+/// The active alarms. They affect how later commands are applied, so they are replicated through the log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Alarms {
     raised: SmallSet<Alarm>,
     guard: AlarmRestriction,
 }
 
-/// The restriction that the raised alarms impose.
+/// The restriction that the active alarms impose.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum AlarmRestriction {
-    /// Nothing.
     #[default]
     Open,
-    /// To store anything.
+    /// Rejects commands that add data.
     Capped,
-    /// To do anything.
+    /// Rejects all key operations, lease grants and revocations.
     Corrupt,
 }
 
 impl AlarmRestriction {
-    /// What a Go member forbids once it has read these alarms: it does not know any more which came first (etcd's restoreAlarms).
+    /// The restriction that a Go member derives at startup, when the activation order is no longer known (etcd's restoreAlarms).
     pub(crate) fn after_a_start(raised: &SmallSet<Alarm>) -> AlarmRestriction {
         let is_raised = |kind| raised.iter().any(|raised| raised.alarm == kind);
         if is_raised(AlarmKind::Corrupt) {
@@ -51,8 +50,8 @@ impl Alarms {
         self.guard
     }
 
-    /// Raises, clears or lists. The guard is etcd's to the letter: the first alarm of a kind puts its guard in force whatever was
-    /// in force, and clearing the last of a kind opens it, even while one of the other kind is raised.
+    /// Activates, deactivates or lists alarms. Exactly as in etcd, the first alarm of a kind replaces the current restriction,
+    /// and clearing the last one of a kind lifts it, even if an alarm of the other kind is active.
     pub(crate) fn apply(&mut self, request: AlarmRequest) -> Vec<Alarm> {
         let AlarmRequest { action, member, alarm } = request;
         let asked = Alarm { alarm, member };
@@ -84,8 +83,8 @@ impl Alarms {
         }
     }
 
-    /// Why a command is refused, if it is. A transaction stores something if there is a put in its own branches; etcd does not
-    /// look into nested ones.
+    /// Returns the error if the restriction forbids `command`. For NOSPACE, only a transaction's top-level puts count: etcd does
+    /// not inspect nested transactions.
     pub(crate) fn refuse(&self, command: &Command) -> Option<KeyspaceError> {
         match (self.guard, command) {
             (AlarmRestriction::Open, _) => None,

@@ -10,62 +10,62 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Position;
 
-/// The answer to a command or a query.
+/// The result of a command or query.
 pub type AnswerOrError = Result<Answer, KeyspaceError>;
 
-/// A read.
+/// A request that does not go through the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Query {
-    /// Keys.
+    /// Reads a key or range.
     Range(RangeRequest),
-    /// A transaction that only reads ([`TxnRequest::is_read_only`]). One that writes is answered as unsupported.
+    /// A read-only transaction ([`TxnRequest::is_read_only`]). Writes are rejected as unsupported.
     Txn(TxnRequest),
-    /// Who is in the cluster.
+    /// Lists the cluster members.
     Members,
-    /// Where the machine stands.
+    /// Returns the state machine's status.
     Status,
-    /// One lease.
+    /// Returns a lease's TTL.
     Lease {
-        /// Which.
+        /// The lease id.
         id: i64,
-        /// With the keys attached to it.
+        /// Include the attached keys.
         keys: bool,
     },
-    /// A sign of life for a lease. To be asked as a linearizable read, so that only who still leads answers it.
+    /// A lease keep-alive. Submit it as a linearizable read, so that a deposed leader cannot serve it.
     LeaseRenew {
-        /// Which.
+        /// The lease id.
         id: i64,
     },
-    /// All leases.
+    /// Lists all leases.
     Leases,
-    /// What happened to leases here.
+    /// Returns this member's lease counters.
     LeaseCounts,
-    /// What was done with keys here.
+    /// Returns this member's key operation counters.
     OperationCounts,
-    /// The checksum by which members compare themselves, up to a revision; 0: now.
+    /// Hashes the history, for consistency checks between members.
     HashKv {
-        /// The revision.
+        /// The last revision to include, or 0 for the current one.
         revision: i64,
     },
-    /// The checksums that this member took of its latest compactions.
+    /// Returns the hashes of this member's recent compactions.
     CompactionHashes,
-    /// What a user's password is to be compared with.
+    /// Returns a user's password hash.
     Credentials(Bytes),
-    /// Whether who asks has a right. Only within [`Query::By`]: otherwise everybody has it.
+    /// Checks a permission of the caller. Always succeeds unless wrapped in [`Query::AsUser`].
     May(PermissionQuery),
-    /// A query of an authenticated user. Permissions are checked when it is answered. Never nested.
+    /// A query on behalf of a user. Permissions are checked when it is served. Never nested.
     By {
-        /// Who; empty: he did not say.
+        /// The user name. Empty if unauthenticated.
         user: Bytes,
-        /// The auth revision that his token is of, 0 if he did not say who he is; `None`: he was looked up by name just now.
+        /// The token's auth revision, or 0 if unauthenticated. `None` if the user was just looked up by name.
         revision: Option<u64>,
-        /// What.
+        /// The wrapped query.
         query: Box<Query>,
     },
 }
 
 impl Query {
-    /// The query itself, without the user.
+    /// The query without its [`Query::AsUser`] wrapper.
     pub fn asked(&self) -> &Query {
         match self {
             Query::By { query, .. } => query,
@@ -74,83 +74,84 @@ impl Query {
     }
 }
 
-/// A successful response. The variant is the request's own.
+/// A successful response. The variant corresponds to the request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
-    /// To a range, read or command.
+    /// Response to a range query or command.
     Range(RangeAnswer),
-    /// To a put.
+    /// Response to a put.
     Put(PutAnswer),
-    /// To a delete.
+    /// Response to a delete.
     DeleteRange(DeleteRangeAnswer),
-    /// To a transaction, read or command.
+    /// Response to a transaction query or command.
     Txn(TxnAnswer),
-    /// To a transaction or a deletion with large reads, after [`crate::Keyspace::defer_reads_above`].
+    /// Response to a transaction or delete whose large reads were deferred. See [`crate::Keyspace::defer_reads_above`].
     Deferred(Box<DeferredAnswer>),
-    /// To a compaction.
+    /// Response to a compaction.
     Compact {
-        /// The revision now (not that of the compaction).
+        /// The current revision, not the compaction revision.
         revision: i64,
     },
-    /// To the grant of a lease.
+    /// Response to a lease grant.
     LeaseGrant {
-        /// The revision now.
+        /// The current revision.
         revision: i64,
-        /// The lease.
+        /// The lease id.
         id: i64,
-        /// How long it lives: what was asked for, or the least that is granted.
+        /// The granted TTL: the requested value, raised to the minimum if necessary.
         ttl: i64,
     },
-    /// To the end of a lease.
+    /// Response to a lease revocation.
     LeaseRevoke {
-        /// The revision now: a new one if keys were deleted.
+        /// The current revision, which advanced if keys were deleted.
         revision: i64,
     },
-    /// To a lease checkpoint.
+    /// Response to a lease checkpoint.
     LeaseCheckpoint {
-        /// The revision now.
+        /// The current revision.
         revision: i64,
     },
-    /// To anything about alarms: those listed, raised or cleared. etcd's answer has no revision of its own.
+    /// The alarms that were listed, activated or deactivated. As in etcd, it carries no revision.
     Alarm(Vec<Alarm>),
-    /// To a change of the members, and to `Query::Members`.
+    /// Response to a membership change or `Query::Members`.
     Members(MembersAnswer),
-    /// To what etcd gives no answer to: attributes, cluster version, downgrade. And to `Query::May`, if so.
+    /// Empty response to attribute, cluster version and downgrade commands, and to a successful `Query::CheckPermission`.
     Done,
-    /// To anything about users and roles.
+    /// Response to an auth request.
     Auth {
-        /// The revision now.
+        /// The current revision.
         revision: i64,
-        /// What is said.
+        /// The request-specific payload.
         answer: AuthAnswer,
     },
-    /// To `Query::Credentials`.
+    /// Response to `Query::Credentials`.
     Credentials(StoredPasswordHash),
-    /// To `Query::Status`.
+    /// Response to `Query::Status`.
     Status(Status),
-    /// To `Query::Lease`. `None`: there is none.
+    /// Response to `Query::Lease`.
     Lease {
-        /// The revision now.
+        /// The current revision.
         revision: i64,
-        /// The lease.
+        /// `None` if the lease does not exist.
         lease: Option<TimeToLiveAnswer>,
     },
-    /// To `Query::LeaseRenew`; a lease that does not exist is [`KeyspaceError::LeaseNotFound`].
+    /// Response to `Query::LeaseRenew`. An unknown lease fails with [`KeyspaceError::LeaseNotFound`] instead.
     LeaseRenewal(Renewal),
-    /// To `Query::LeaseCounts`.
+    /// Response to `Query::LeaseCounts`.
     LeaseCounts(Box<LeaseCounts>),
-    /// To `Query::OperationCounts`.
+    /// Response to `Query::OperationCounts`.
     OperationCounts(OperationCounts),
-    /// To `Query::Leases`: by what they have left if this member leads, else by id.
+    /// Response to `Query::Leases`.
     Leases {
-        /// The revision now.
+        /// The current revision.
         revision: i64,
-        /// The ids.
+        /// Lease ids, ordered by remaining TTL on the leader and by id elsewhere.
         ids: Vec<i64>,
     },
-    /// To `Query::HashKv`.
+    /// Response to `Query::HashKv`.
     HashKv(HashKv),
-    /// To `Query::CompactionHashes`: in order of revision, those that can be compared. Only this member's: one that was restarted knows none.
+    /// Response to `Query::CompactionHashes`: the comparable hashes in revision order. They are local to this member and lost on
+    /// restart.
     CompactionHashes(Vec<HashKv>),
 }
 
@@ -159,148 +160,147 @@ pub enum Answer {
 pub struct KeyValue {
     /// The key.
     pub key: Bytes,
-    /// When it was created.
+    /// The revision at which the key was created.
     pub create_revision: i64,
-    /// When it was last changed.
+    /// The revision of the last modification.
     pub mod_revision: i64,
-    /// How often it was written since its creation.
+    /// The number of writes since the key was created.
     pub version: i64,
-    /// Its value.
+    /// The value.
     pub value: Bytes,
-    /// Its lease; 0: none.
+    /// The attached lease, or 0 for none.
     pub lease: i64,
 }
 
 /// The response to a range request.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RangeAnswer {
-    /// The revision now; within a transaction that has written, the one being made.
+    /// The current revision. After a write in the same transaction, the revision being created.
     pub revision: i64,
-    /// The keys.
+    /// The matching key-value pairs.
     pub kvs: Vec<KeyValue>,
-    /// The limit cut some off.
+    /// Whether the limit truncated the result.
     pub more: bool,
-    /// How many keys the range holds, whatever limit and filters say.
+    /// The number of keys in the range, ignoring the limit and filters.
     pub count: i64,
 }
 
 /// The response to a put.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PutAnswer {
-    /// The revision that it made.
+    /// The revision created by the put.
     pub revision: i64,
-    /// What was there before, if asked for.
+    /// The previous key-value pair, if requested.
     pub prev_kv: Option<KeyValue>,
 }
 
 /// The response to a delete.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DeleteRangeAnswer {
-    /// The revision that it made; if nothing was there to delete, the one that was.
+    /// The new revision, or the unchanged one if nothing was deleted.
     pub revision: i64,
-    /// How many keys.
+    /// The number of deleted keys.
     pub deleted: i64,
-    /// What was there before, if asked for.
+    /// The deleted key-value pairs, if requested.
     pub prev_kvs: Vec<KeyValue>,
 }
 
 /// The response to a transaction.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct TxnAnswer {
-    /// The revision that it made, or the one that was if nothing changed. 0 in a nested transaction, whose header etcd leaves
-    /// empty.
+    /// The new revision, or the unchanged one if nothing was written. 0 for a nested transaction, whose header etcd leaves empty.
     pub revision: i64,
-    /// Whether the comparisons held.
+    /// Whether all comparisons succeeded.
     pub succeeded: bool,
-    /// One for each step done.
+    /// One result per executed operation.
     pub responses: Vec<OpAnswer>,
 }
 
-/// The answer to one step of a transaction.
+/// The result of one operation in a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum OpAnswer {
-    /// To a range.
+    /// Result of a range.
     Range(RangeAnswer),
-    /// To a put.
+    /// Result of a put.
     Put(PutAnswer),
-    /// To a delete.
+    /// Result of a delete.
     DeleteRange(DeleteRangeAnswer),
-    /// To a nested transaction.
+    /// Result of a nested transaction.
     Txn(TxnAnswer),
-    /// To an operation that said nothing.
+    /// Result of an empty operation.
     Empty,
 }
 
 /// The member list of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MembersAnswer {
-    /// In order of id.
+    /// The current members, ordered by id.
     pub members: Vec<Member>,
-    /// Ids that never come back, in order.
+    /// Sorted ids of removed members. They are never reused.
     pub removed: Vec<u64>,
 }
 
 /// The response to a lease query.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct TimeToLiveAnswer {
-    /// Its id.
+    /// The lease id.
     pub id: i64,
-    /// What was granted, in seconds.
+    /// The granted TTL in seconds.
     pub granted_ttl: i64,
-    /// What the last checkpoint left of it, in seconds; 0: no checkpoint yet.
+    /// The remaining TTL in seconds at the last checkpoint, or 0 without one.
     pub remaining_ttl: i64,
-    /// What is left of it in whole seconds by the clock of the member that answers; `None` unless that member leads. Negative for one
-    /// that has run out, and whose end is on its way through the log.
+    /// Whole seconds until expiry by the leader's clock; `None` on other members. Negative if the lease has expired and its
+    /// revocation is pending.
     pub left: Option<i64>,
-    /// The keys attached to it, in order, if asked for.
+    /// The attached keys in order, if requested.
     pub keys: Vec<Bytes>,
 }
 
-/// Operation counts since this machine was created. They are not part of its state.
+/// Operation counts since this state machine was created. Not replicated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct OperationCounts {
-    /// Ranges that transactions read.
+    /// Range reads within transactions.
     pub ranges: u64,
-    /// Puts, also of transactions.
+    /// Puts, including those in transactions.
     pub puts: u64,
-    /// Deletions of a key or a range, also of transactions.
+    /// Key or range deletes, including those in transactions.
     pub deletes: u64,
-    /// Transactions that did several of these.
+    /// Transactions that executed more than one operation.
     pub txns: u64,
 }
 
 /// The status of the state machine.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Status {
-    /// The revision now; 1 before the first write.
+    /// The current revision; 1 before the first write.
     pub revision: i64,
-    /// The last compaction; -1 before the first.
+    /// The compaction revision; -1 before the first compaction.
     pub compacted: i64,
     /// The last entry applied.
     pub applied: Position,
-    /// Bytes of the keys and values of every revision that is held, with an allowance for their books. An estimate.
+    /// Estimated bytes of keys and values across all retained revisions, including bookkeeping overhead.
     pub db_size: u64,
-    /// The same, as long as values are in memory: what is swept up is free at once.
+    /// Equals `db_size` for an in-memory store, where a sweep frees space immediately.
     pub db_size_in_use: u64,
-    /// Keys that exist now.
+    /// The number of live keys.
     pub keys: u64,
-    /// The version that all members speak; `None` until it is agreed.
+    /// The cluster version; `None` until it is agreed.
     pub cluster_version: Option<String>,
-    /// The allowed downgrade.
+    /// The downgrade state.
     pub downgrade: DowngradeState,
-    /// Raised alarms, in order.
+    /// Active alarms, sorted.
     pub alarms: Vec<Alarm>,
 }
 
 /// The checksum that members use to compare their data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct HashKv {
-    /// The revision now.
+    /// The current revision.
     pub revision: i64,
     /// CRC-32C over the history.
     pub hash: u32,
-    /// From which compaction on it was taken.
+    /// The compaction revision at which the hashed range starts.
     pub compact_revision: i64,
-    /// Up to which revision it was taken.
+    /// The last revision included in the hash.
     pub hash_revision: i64,
 }

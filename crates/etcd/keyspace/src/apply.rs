@@ -1,9 +1,9 @@
-//! Applying commands. One that deletes or reads many keys is applied in parts, with other work in between.
+//! Applies commands. A command that deletes or reads many keys is applied in steps, interleaved with other work.
 //!
-//! So are many small ones that come together: what is deleted in one turn of the member's loop shares the room for a part. What the parts have
-//! changed bears the revision that the command is about to make. Until the last part is done the newest revision is the one before, and everybody
-//! reads as of that. So nobody sees a command half done. (The exception is a client that lists a lease's keys: as in etcd, the lease loses them one
-//! by one.)
+//! All deletes in one iteration of the member's loop share one step's budget, so a burst of small commands is spread out too.
+//! Partial changes carry the revision being created, but the current revision advances only after the last step. Readers
+//! therefore never see a partially applied command. The exception is listing a lease's keys: as in etcd, they are detached one by
+//! one.
 
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
@@ -13,40 +13,38 @@ use crate::{
 };
 use consensus::{Instant, Position};
 
-/// Takes some milliseconds: far less than any election timeout.
+/// Default key budget per step. A step takes a few milliseconds, far less than any election timeout.
 pub(crate) const KEYS_PER_PART: usize = 4_096;
 
-/// A command that is applied in parts.
+/// A partially applied command.
 pub(crate) struct UnfinishedCommand {
     position: Position,
-    /// How many keys there were before it.
+    /// The number of live keys before the command.
     pub(crate) keys: u64,
-    /// When it began.
     began: Instant,
-    /// The next change.
+    /// The revision of the next change.
     at: Revision,
     work: RemainingWork,
 }
 
 /// The work that remains for a command after its first step.
 enum RemainingWork {
-    /// Nothing.
     Done(Answer),
     DeleteRange(DeleteRangeRequest, DeletionProgress),
     Txn(TxnCursor),
-    /// To end this lease.
+    /// Revoke the lease with this id.
     Revoke(i64),
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Whether a command is half done. Not the moment to take the changes to a disk.
+    /// Whether a command is partially applied. Changes must not be flushed in this state.
     pub fn is_unfinished(&self) -> bool {
         self.unfinished.is_some()
     }
 
     pub(crate) fn check_next(&self, position: Position) {
-        assert!(!self.is_unfinished(), "a command is applied to its end before the next");
-        assert!(self.applied < position, "entries are applied once and in order: {position} after {}", self.applied);
+        assert!(!self.is_unfinished(), "previous command is still being applied");
+        assert!(self.applied < position, "entry applied out of order: {position} after {}", self.applied);
     }
 
     pub(crate) fn begin_command(&mut self, position: Position, command: Command) -> Option<AnswerOrError> {
@@ -74,15 +72,15 @@ impl<V: ValueStore> Keyspace<V> {
 
     pub(crate) fn continue_command(&mut self) -> Option<AnswerOrError> {
         self.room = self.keys_per_part;
-        let unfinished = self.unfinished.take().expect("a command is half done");
+        let unfinished = self.unfinished.take().expect("a command is in progress");
         self.go_on(unfinished)
     }
 
-    /// Does what is left of a command, as far as one part goes.
+    /// Runs one step of a command.
     fn go_on(&mut self, UnfinishedCommand { position, keys, began, at, mut work }: UnfinishedCommand) -> Option<AnswerOrError> {
         let mut write = WriteInProgress::resume(self, at);
         let answer = match &mut work {
-            RemainingWork::Done(_) => unreachable!("there was more to do"),
+            RemainingWork::Done(_) => unreachable!("completed commands are not resumed"),
             RemainingWork::DeleteRange(request, so_far) => {
                 write.delete_range(request, so_far).map(|(answer, read)| Answer::DeleteRange(answer).with_deferred([read].into()))
             }
@@ -169,7 +167,7 @@ impl<V: ValueStore> Keyspace<V> {
                 let answer = self.auth.apply(position, request)?;
                 Answer::Auth { revision: self.revision, answer }
             }
-            Command::By(..) => return Err(KeyspaceError::Unsupported("a command by two callers".into())),
+            Command::By(..) => return Err(KeyspaceError::Unsupported("a command with two callers".into())),
             Command::Unsupported(name) => return Err(KeyspaceError::Unsupported(name)),
         };
         Ok(RemainingWork::Done(answer))

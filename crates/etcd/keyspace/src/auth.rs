@@ -1,18 +1,19 @@
 //! Users, roles and permissions.
 //!
-//! A *role* permits to read or write keys and ranges; a *user* has roles. A user with the role `root` may do everything, and nobody else may change
-//! users and roles. All of that is replicated, and is judged where an entry is applied ([`authorize`]): by the user who sent it, and by the *auth
-//! revision* at which that user was authenticated. Each change of users and roles increments that revision.
+//! A *role* grants read or write access to keys and ranges, and a *user* has roles. The `root` role grants everything, and is
+//! required to manage users and roles. This state is replicated. Permissions are checked at apply time ([`authorize`]), based on
+//! the calling user and the *auth revision* at which that user authenticated. Each change to users or roles increments that
+//! revision.
 //!
 //! ```text
-//!   entry ── header: user, auth revision ──▶ judge ──▶ apply
-//!   read  ── user ─────────────────────────▶ judge ──▶ view
+//!   entry ── header: user, auth revision ──▶ authorize ──▶ apply
+//!   read  ── user ─────────────────────────▶ authorize ──▶ view
 //! ```
 //!
-//! Passwords come here as hashes, and are compared elsewhere. Logins are not part of the state: each one is reported to the server's token store
-//! ([`LoginEvent`]).
+//! Passwords arrive hashed and are verified elsewhere. Logins are not part of the state: each one is reported to the server's
+//! token store ([`LoginEvent`]).
 //!
-//! Source: `server/auth/store.go` of etcd 3.5.33, whose order of checks this is.
+//! The order of checks follows `server/auth/store.go` in etcd 3.5.33.
 
 mod answer;
 mod authorize;
@@ -37,17 +38,17 @@ use bytes::Bytes;
 use consensus::{Position, SmallMap};
 use login_event::LoginEventQueue;
 
-/// The user and the role that may do everything.
+/// Name of the superuser and of its role.
 pub const ROOT: &[u8] = b"root";
 
 /// A user.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct User {
-    /// What his password is compared with; empty if he has none.
+    /// The password hash. Empty if the user has no password.
     pub password: PasswordHash,
-    /// What he is, in order. A role need not exist: `root` does not have to.
+    /// Sorted role names. `root` may be listed even if no such role exists.
     pub roles: Vec<Bytes>,
-    /// Whether he can never log in with a password; `None` of one who is older than that option.
+    /// Whether password authentication is disabled. `None` for users that predate this option.
     pub no_password: Option<bool>,
 }
 
@@ -60,7 +61,7 @@ impl User {
         self.has_role(ROOT)
     }
 
-    /// Takes a role from him; false if he did not have it.
+    /// Returns false if the user did not have the role.
     fn lose(&mut self, role: &[u8]) -> bool {
         let before = self.roles.len();
         self.roles.retain(|has| has != role);
@@ -71,13 +72,13 @@ impl User {
 /// All users and roles.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthStore {
-    /// Whether rights are judged; `None`: they never were.
+    /// Whether auth is enabled. `None` if it never has been.
     pub switch: Option<bool>,
-    /// How many changes there were, the first being that the store was made.
+    /// The auth revision. Starts at 1 and increases with each change.
     pub revision: u64,
-    /// By name.
+    /// Users by name.
     pub users: SmallMap<Bytes, User>,
-    /// By name.
+    /// Roles by name.
     pub roles: SmallMap<Bytes, Role>,
 }
 
@@ -88,7 +89,7 @@ impl Default for AuthStore {
 }
 
 impl AuthStore {
-    /// Whether rights are judged.
+    /// Whether auth is enabled.
     pub fn is_enabled(&self) -> bool {
         self.switch == Some(true)
     }
@@ -97,19 +98,19 @@ impl AuthStore {
 /// The auth store, and the queue of login events.
 #[derive(Debug, Default)]
 pub(crate) struct AuthStoreAndEvents {
-    /// Views share it.
+    /// Shared with read views.
     pub(crate) store: Arc<AuthStore>,
     pub(crate) account: LoginEventQueue,
 }
 
 impl AuthStoreAndEvents {
-    /// Carries out what was found to be permitted. `at`: the entry that says it.
+    /// Applies an already authorized request from the entry at `position`.
     pub(crate) fn apply(&mut self, at: Position, request: AuthRequest) -> Result<AuthAnswer, AuthError> {
         if let AuthRequest::Authenticate { user, token } = request {
-            // It changes nothing in the store, which is therefore not copied.
+            // Handled before `Arc::make_mut`, to avoid copying a store that does not change.
             self.store.check_login(&user)?;
             self.account.note(LoginEvent::In { user, token });
-            // A token ends with the number of the last entry that its member had applied when it was given.
+            // A token's suffix is the member's applied index when the token was issued.
             return Ok(AuthAnswer::LoggedIn { revision: self.store.revision, after: at.index.saturating_sub(1) });
         }
         let (store, account) = (Arc::make_mut(&mut self.store), &mut self.account);
@@ -124,7 +125,7 @@ impl AuthStoreAndEvents {
                 Ok(AuthAnswer::Done)
             }
             AuthRequest::Status => Ok(AuthAnswer::Status { enabled: store.is_enabled(), revision: store.revision }),
-            AuthRequest::Authenticate { .. } => unreachable!("it was answered above"),
+            AuthRequest::Authenticate { .. } => unreachable!("handled above"),
             AuthRequest::UserAdd { name, password, no_password } => store.add_user(name, password, no_password),
             AuthRequest::UserDelete { name } => {
                 store.delete_user(&name)?;
@@ -186,7 +187,7 @@ impl AuthStore {
         Ok(AuthAnswer::Done)
     }
 
-    /// Whether there is a user who may log in. His password was compared before.
+    /// Checks that the user exists and may authenticate. The password has already been verified.
     fn check_login(&self, name: &[u8]) -> Result<(), AuthError> {
         if !self.is_enabled() {
             return Err(AuthError::NotEnabled);
@@ -197,7 +198,7 @@ impl AuthStore {
         }
     }
 
-    /// What a password is to be compared with.
+    /// Returns the hash to verify a user's password against.
     pub(crate) fn credentials(&self, name: &[u8]) -> Result<StoredPasswordHash, AuthError> {
         if !self.is_enabled() {
             return Err(AuthError::NotEnabled);
@@ -303,7 +304,7 @@ impl AuthStore {
     }
 }
 
-/// An allocation of its own: a slice would keep alive the message that it came with.
+/// Copies the bytes, since a slice would keep the entire request message alive.
 fn owned(bytes: &Bytes) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }

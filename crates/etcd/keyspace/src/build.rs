@@ -1,7 +1,7 @@
 //! Builds a keyspace from the rows of a data file. See [`crate::row`] for their format.
 //!
-//! A file may hold ten million keys, so the index is not filled one by one: marks are gathered as they come, by revision, sorted by
-//! key, and then become a map whose nodes are full. No value is read.
+//! A file may hold ten million keys, so the index is bulk-loaded: index rows (marks) are collected in revision order, sorted by
+//! key, and packed into full nodes. No values are read.
 
 use crate::history::{KeyHistory, KeyRevision};
 use crate::restore::{MAX_COUNT, SnapshotHead};
@@ -18,9 +18,9 @@ use core::fmt;
 /// The error for rows that do not form a valid keyspace.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RowError {
-    /// Which row: of the change at this revision, or another if there is none.
+    /// The revision of the invalid row, or `None` if the row is not a key change.
     pub at: Option<Revision>,
-    /// What was expected of it.
+    /// A description of the expected content.
     pub expected: String,
 }
 
@@ -37,7 +37,7 @@ impl core::error::Error for RowError {}
 
 impl From<RestoreError> for RowError {
     fn from(error: RestoreError) -> RowError {
-        RowError { at: None, expected: format!("{} (byte {} of the head)", error.expected, error.offset) }
+        RowError { at: None, expected: format!("{} (byte {} of the header)", error.expected, error.offset) }
     }
 }
 
@@ -46,7 +46,7 @@ impl From<RestoreError> for RowError {
 pub struct KeyspaceBuilder {
     head: SnapshotHead,
     leases: Vec<(i64, Bytes)>,
-    /// All keys, one behind the other.
+    /// All keys, concatenated.
     keys: Vec<u8>,
     marks: Vec<PendingIndexEntry>,
 }
@@ -60,7 +60,7 @@ struct PendingIndexEntry {
 }
 
 impl KeyspaceBuilder {
-    /// Begins with the head.
+    /// Creates a builder from an encoded [`SnapshotHead`].
     pub fn new(head: &Bytes) -> Result<KeyspaceBuilder, RowError> {
         Ok(KeyspaceBuilder { head: SnapshotHead::decode(head)?, leases: Vec::new(), keys: Vec::new(), marks: Vec::new() })
     }
@@ -70,30 +70,30 @@ impl KeyspaceBuilder {
         self.leases.push((id, Bytes::copy_from_slice(row)));
     }
 
-    /// Adds the mark of a change. Marks come in order of revision.
+    /// Adds the index row of a change. Rows must be added in revision order.
     pub fn mark(&mut self, at: Revision, row: &[u8]) -> Result<(), RowError> {
         let wrong = |expected: &str| RowError { at: Some(at), expected: expected.into() };
-        let (mark, lease, key) = decode_mark(at, row).ok_or_else(|| wrong("a mark"))?;
+        let (mark, lease, key) = decode_mark(at, row).ok_or_else(|| wrong("a valid index row"))?;
         let possible = (1..=self.head.revision).contains(&at.main) && (0..MAX_COUNT).contains(&at.sub);
         if !possible || self.marks.last().is_some_and(|last| last.mark.at >= at) {
-            return Err(wrong("the next revision"));
+            return Err(wrong("an increasing revision within range"));
         }
         if mark.version > MAX_COUNT {
-            return Err(wrong("a version"));
+            return Err(wrong("a key version within range"));
         }
         self.marks.push(PendingIndexEntry { key: self.keys.len(), length: key.len(), mark, lease });
         self.keys.extend_from_slice(key);
         Ok(())
     }
 
-    /// The machine, over the values that these were the marks of.
+    /// Builds the keyspace on the value store that the index rows describe.
     pub fn finish<V: ValueStore>(self, values: V) -> Result<Keyspace<V>, RowError> {
         let KeyspaceBuilder { head, leases, keys, marks } = self;
         let compacted = head.compacted;
         let mut keyspace = Keyspace::with(values);
         head.put_into(&mut keyspace);
         for (id, row) in leases {
-            let terms = decode_lease(&row).ok_or_else(|| RowError { at: None, expected: format!("the terms of lease {id}") })?;
+            let terms = decode_lease(&row).ok_or_else(|| RowError { at: None, expected: format!("a valid TTL record for lease {id}") })?;
             keyspace.leases.restore(id, terms);
         }
         let order = sorted(&keys, &marks);
@@ -104,14 +104,14 @@ impl KeyspaceBuilder {
             match &mut current {
                 Some((last, history)) if *last == key => {
                     if !history.can_follow(mark) {
-                        return Err(RowError { at: Some(mark.at), expected: "what fits the history of its key".into() });
+                        return Err(RowError { at: Some(mark.at), expected: "a change consistent with the key's history".into() });
                     }
                     history.push(mark);
                     history.lease = lease;
                 }
                 _ => {
                     if !KeyHistory::can_begin(mark, compacted) {
-                        return Err(RowError { at: Some(mark.at), expected: "the beginning of its key's history".into() });
+                        return Err(RowError { at: Some(mark.at), expected: "the key's history to start with its creation".into() });
                     }
                     let mut history = KeyHistory::new(mark);
                     history.lease = lease;
@@ -125,17 +125,17 @@ impl KeyspaceBuilder {
             keyspace.index.add(key, history);
         }
         drop((keys, marks));
-        keyspace.attach_keys().map_err(|()| RowError { at: None, expected: "every lease that a key is attached to".into() })?;
-        // What was restored is on the disk as it is.
+        keyspace.attach_keys().map_err(|()| RowError { at: None, expected: "every attached lease to exist".into() })?;
+        // The restored leases are already on disk, so they are not dirty.
         keyspace.leases.take_touched();
         Ok(keyspace)
     }
 }
 
-/// The numbers of the marks by key, then by revision.
+/// Returns the indexes of `entries`, sorted by key and then by revision.
 ///
-/// Most keys share a beginning (`/registry/…`), and differ soon after it: those few bytes are compared first, where they lie
-/// together.
+/// Most keys share a prefix (`/registry/…`) and differ soon after it. The next eight bytes are stored inline and compared first,
+/// for cache locality.
 fn sorted(keys: &[u8], marks: &[PendingIndexEntry]) -> Vec<u32> {
     let key = |row: &PendingIndexEntry| &keys[row.key..row.key + row.length];
     let first = marks.first().map(key).unwrap_or_default();
@@ -159,7 +159,7 @@ fn sorted(keys: &[u8], marks: &[PendingIndexEntry]) -> Vec<u32> {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Attaches keys to their leases, and sees whether a compaction has left something to sweep up. For an index that was just made.
+    /// Finishes loading the index: attaches keys to their leases and resumes any incomplete sweep.
     pub(crate) fn attach_keys(&mut self) -> Result<(), ()> {
         let Keyspace { index, leases, compacted, .. } = self;
         let mut unswept = false;

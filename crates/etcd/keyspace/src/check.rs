@@ -1,27 +1,28 @@
 //! Validates requests before they are processed.
 //!
-//! These are the checks of etcd's gRPC layer (api/v3rpc/key.go), in its order, so that a request with two faults gets the same one named. The server
-//! calls them before it proposes a client's request. A log made by Go members holds only what passed them.
+//! These are the checks of etcd's gRPC layer (api/v3rpc/key.go) in the same order, so a request with several problems gets the
+//! same error. The server runs them before proposing a client request. Logs written by Go members contain only requests that
+//! passed them.
 
 use crate::{DeleteRangeRequest, KeyspaceError, Op, PutRequest, RangeRequest, TxnRequest};
 use alloc::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use core::ops::Bound;
 
-/// How many operations a transaction may have, unless the server says otherwise (`--max-txn-ops`).
+/// Default maximum number of operations per transaction (`--max-txn-ops`).
 pub const MAX_TXN_OPS: usize = 128;
 
-/// What is wrong with a range request.
+/// Validates a range request.
 pub fn check_range(request: &RangeRequest) -> Result<(), KeyspaceError> {
     check_key(&request.key)
 }
 
-/// What is wrong with a delete.
+/// Validates a delete request.
 pub fn check_delete_range(request: &DeleteRangeRequest) -> Result<(), KeyspaceError> {
     check_key(&request.key)
 }
 
-/// What is wrong with a put.
+/// Validates a put request.
 pub fn check_put(request: &PutRequest) -> Result<(), KeyspaceError> {
     check_key(&request.key)?;
     if request.ignore_value && !request.value.is_empty() {
@@ -33,11 +34,11 @@ pub fn check_put(request: &PutRequest) -> Result<(), KeyspaceError> {
     Ok(())
 }
 
-/// What is wrong with a transaction. `max_ops` bounds the longest of the three lists of the outermost level; what that list
-/// takes is lost to the levels within.
+/// Validates a transaction. `max_ops` limits the longest of the three top-level lists, and nested transactions get the remaining
+/// budget.
 pub fn check_txn(request: &TxnRequest, max_ops: usize) -> Result<(), KeyspaceError> {
     check_txn_requests(request, max_ops)?;
-    // Only now, when the size is known to be bounded, the work that grows faster than it.
+    // Run the superlinear checks only once the size is known to be bounded.
     changes_of(&request.success)?;
     changes_of(&request.failure)?;
     check_gone(&request.success, None)?;
@@ -51,7 +52,7 @@ fn check_key(key: &Bytes) -> Result<(), KeyspaceError> {
 
 fn check_txn_requests(request: &TxnRequest, max_ops: usize) -> Result<(), KeyspaceError> {
     let ops = request.compare.len().max(request.success.len()).max(request.failure.len());
-    // A level without any list takes nothing from the budget; the depth of nesting is bounded by the codec, which parses it.
+    // An empty level consumes no budget. The codec limits the nesting depth.
     let Some(left) = max_ops.checked_sub(ops) else { return Err(KeyspaceError::TooManyOps) };
     for compare in &request.compare {
         check_key(&compare.key)?;
@@ -68,14 +69,14 @@ fn check_txn_requests(request: &TxnRequest, max_ops: usize) -> Result<(), Keyspa
     Ok(())
 }
 
-/// The keys that a list of transaction steps may change.
+/// The keys that a list of operations may modify.
 #[derive(Default)]
 struct TxnWriteSet<'a> {
     puts: BTreeSet<&'a [u8]>,
     deletes: DeletedSpans<'a>,
 }
 
-/// The keys that deletes cover: single ones, and disjoint spans from their first key to before their end.
+/// The keys covered by deletes: single keys and disjoint half-open spans.
 #[derive(Default)]
 struct DeletedSpans<'a> {
     single: BTreeSet<&'a [u8]>,
@@ -83,8 +84,8 @@ struct DeletedSpans<'a> {
 }
 
 impl<'a> DeletedSpans<'a> {
-    /// etcd takes the range end as it is spelled here: a delete of "all from a" (`"\0"`) ends before it begins and covers nothing. A
-    /// quirk, but a client that relies on it must find it.
+    /// etcd compares `range_end` literally here, so an open-ended delete (`"\0"`) looks reversed and covers nothing. This quirk
+    /// is kept for compatibility.
     fn add(&mut self, request: &'a DeleteRangeRequest) {
         if request.range_end.is_empty() {
             self.single.insert(&request.key);
@@ -94,7 +95,7 @@ impl<'a> DeletedSpans<'a> {
     }
 
     fn add_span(&mut self, mut first: &'a [u8], mut end: &'a [u8]) {
-        // Swallow the spans that touch this one; they are disjoint, so each is swallowed once.
+        // Merge overlapping and adjacent spans. They are disjoint, so each is merged once.
         while let Some((other_first, other_end)) = self.span_before(end) {
             if other_end < first {
                 break;
@@ -124,9 +125,9 @@ impl<'a> DeletedSpans<'a> {
     }
 }
 
-/// What these steps may change, unless two of them may change one key: a key may be put once, and not where a delete may reach.
-/// Deletes may overlap. The two branches of one nested transaction exclude each other, so both may put the same key. A put in an
-/// earlier nested transaction is not held against a delete in a later one, as in etcd.
+/// Computes the write set of `ops`. Fails if a key may be put twice, or both put and deleted. Deletes may overlap. The branches
+/// of a nested transaction are mutually exclusive, so both may put the same key. As in etcd, a put in one nested transaction does
+/// not conflict with a delete in a later one.
 fn changes_of(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
     let mut changes = TxnWriteSet::default();
     for op in ops {
@@ -157,11 +158,11 @@ fn changes_of(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
     Ok(changes)
 }
 
-/// Refuses to put a key that is deleted a few steps earlier, by a delete of all keys "from here on": of those etcd's own check knows nothing
-/// ([`DeletedSpans::add`]). Its members take such a transaction, and pay for it. If the put is to keep the old value or lease, all of them
-/// stop at it, again at each start. If a compaction comes at just that revision, they lose the new value, and stop when it is read.
+/// Rejects a put of a key covered by an earlier open-ended delete, which etcd's check misses ([`DeletedSpans::add`]). Such a
+/// transaction harms Go members. If the put keeps the old value or lease, they all crash, and again on every restart. A
+/// compaction at exactly that revision loses the new value, and reading it crashes them.
 ///
-/// `gone` is the first key from which on all are deleted already. Returns the same after these steps.
+/// All keys from `deleted_from` on are already deleted. Returns the updated bound after `ops`.
 fn check_gone<'a>(ops: &'a [Op], mut gone: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, KeyspaceError> {
     let earlier = |a: Option<&'a [u8]>, b: Option<&'a [u8]>| if a.is_some() && b.is_some() { a.min(b) } else { a.or(b) };
     for op in ops {

@@ -1,4 +1,4 @@
-//! CRC-32C (Castagnoli): etcd's HashKV and our snapshots are checked by it.
+//! CRC-32C (Castagnoli), used for etcd's HashKV and for snapshots.
 
 /// A checksum in progress.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ mod tests {
             let mut checksum = Checksum::new();
             checksum.update(&bytes[..cut]);
             checksum.update(&bytes[cut..]);
-            assert_eq!(checksum.value(), one_by_one.value(), "cut at {cut}");
+            assert_eq!(checksum.value(), one_by_one.value(), "split at {cut}");
         }
     }
 }

@@ -5,10 +5,10 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// A command: what etcd's log entries say, as data. A client's request *is* the command (`prepare` is the identity).
+/// The decoded content of an etcd log entry. A client request is its own command (`prepare` is the identity).
 ///
-/// The server validates client requests first ([`crate::check_put`] and its siblings); the machine applies what is in the log as etcd does, checked
-/// or not.
+/// The server validates client requests first ([`crate::check_put`] and related functions). Like etcd, the state machine applies
+/// log entries whether or not they were validated.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// Writes one key.
@@ -19,45 +19,45 @@ pub enum Command {
     Txn(TxnRequest),
     /// A read that a Go member sent through the log.
     Range(RangeRequest),
-    /// Forgets the past before a revision.
+    /// Discards the history before a revision.
     Compact(CompactRequest),
-    /// Makes a lease.
+    /// Grants a lease.
     LeaseGrant(LeaseGrantRequest),
-    /// Ends a lease and deletes the keys attached to it, in one revision.
+    /// Revokes a lease and deletes its attached keys in one revision.
     LeaseRevoke {
-        /// Which.
+        /// The lease id.
         id: i64,
     },
-    /// Notes how long leases have left, for the next leader.
+    /// Records remaining lease TTLs for the next leader.
     LeaseCheckpoint(Vec<LeaseCheckpoint>),
-    /// Raises, clears or lists alarms.
+    /// Activates, deactivates or lists alarms.
     Alarm(AlarmRequest),
-    /// A change of the members, from a raftpb.ConfChange.
+    /// A membership change, from a raftpb.ConfChange.
     Member(MemberChange),
-    /// A member says its name and where clients find it, when it starts.
+    /// Publishes a member's name and client URLs at startup.
     MemberAttributes {
-        /// Which.
+        /// The member id.
         id: u64,
-        /// Its name.
+        /// The member name.
         name: String,
-        /// Where clients find it.
+        /// The advertised client URLs.
         client_urls: Vec<String>,
     },
-    /// The version that all members speak, such as `3.5.0`.
+    /// Sets the cluster version, such as `3.5.0`.
     ClusterVersion(String),
-    /// A downgrade of the cluster is allowed, or no longer. Kept as data: nothing here depends on it.
+    /// Enables or cancels a cluster downgrade. The keyspace only stores this state.
     Downgrade(DowngradeState),
-    /// A question or a change about users and roles.
+    /// Reads or changes users and roles.
     Auth(AuthRequest),
-    /// A command of an authenticated user. Permissions are checked when it is applied. Never nested.
+    /// A command on behalf of a user. Permissions are checked when it is applied. Never nested.
     By(Caller, Box<Command>),
-    /// A command that this version cannot apply, by name. The codec refuses them, because skipping one would
-    /// make members differ; here it changes nothing and is answered by [`crate::KeyspaceError::Unsupported`].
+    /// The name of a command that this version cannot apply. The codec rejects these, because skipping one would make members
+    /// diverge. If applied anyway, it fails with [`crate::KeyspaceError::Unsupported`] and has no effect.
     Unsupported(String),
 }
 
 impl Command {
-    /// The command itself, without the caller.
+    /// The command without its [`Command::AsUser`] wrapper.
     pub fn wanted(&self) -> &Command {
         match self {
             Command::By(_, command) => command,
@@ -71,67 +71,67 @@ impl Command {
 pub struct LeaseGrantRequest {
     /// The lease id, chosen by the proposer. Never 0.
     pub id: i64,
-    /// How long it lives without a sign of life, in seconds.
+    /// Time to live without a keep-alive, in seconds.
     pub ttl: i64,
 }
 
 /// A checkpoint of a lease's remaining TTL.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeaseCheckpoint {
-    /// Which.
+    /// The lease id.
     pub id: i64,
-    /// Seconds.
+    /// The remaining TTL in seconds.
     pub remaining_ttl: i64,
 }
 
-/// Raises, clears or lists alarms.
+/// A request to activate, deactivate or list alarms.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AlarmRequest {
-    /// What to do.
+    /// The action to perform.
     pub action: AlarmAction,
-    /// For which member; 0: of all, when listing.
+    /// The member id. When listing, 0 means all members.
     pub member: u64,
-    /// Which alarm.
+    /// The kind of alarm.
     pub alarm: AlarmKind,
 }
 
 /// The action of an alarm request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AlarmAction {
-    /// List.
+    /// List active alarms.
     Get,
-    /// Raise.
+    /// Raise the alarm.
     Activate,
-    /// Clear.
+    /// Clear the alarm.
     Deactivate,
 }
 
 /// The kind of an alarm.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum AlarmKind {
-    /// None in particular: when listing, all.
+    /// Unspecified. When listing, matches all kinds.
     None,
-    /// A member is out of space: what would store something is refused.
+    /// A member is out of space. Commands that add data are rejected.
     NoSpace,
-    /// Members were found to differ: everything is refused.
+    /// The members' data has diverged. All key operations are rejected.
     Corrupt,
 }
 
-/// A raised alarm.
+/// An active alarm.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Alarm {
-    /// Which.
+    /// The kind of alarm.
     pub alarm: AlarmKind,
-    /// Whose.
+    /// The id of the affected member.
     pub member: u64,
 }
 
-/// Whether the cluster may be downgraded, and to what.
+/// The state of a cluster downgrade.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DowngradeState {
-    /// Whether.
+    /// Whether a downgrade is enabled.
     pub enabled: bool,
-    /// To what, such as `3.4.0`.
+    /// The target version, such as `3.4.0`.
     pub version: String,
 }
 
@@ -142,27 +142,27 @@ pub enum MemberChange {
     Add(Member),
     /// AddNode with `isPromote`: a learner becomes a voter.
     Promote {
-        /// Which.
+        /// The member id.
         id: u64,
     },
-    /// UpdateNode: replaces both.
+    /// UpdateNode: replaces the peer URLs.
     Update {
-        /// Which.
+        /// The member id.
         id: u64,
-        /// Where peers find it.
+        /// The new peer URLs.
         peer_urls: Vec<String>,
-        /// What the entry says; etcd's own say `false`, whatever the member is.
+        /// The flag as logged. etcd always writes `false`, regardless of the member's role.
         is_learner: bool,
     },
-    /// RemoveNode. Its id never comes back.
+    /// RemoveNode. The id is never reused.
     Remove {
-        /// Which.
+        /// The member id.
         id: u64,
     },
 }
 
 impl MemberChange {
-    /// The id of the member that it is about.
+    /// The id of the affected member.
     pub fn member(&self) -> u64 {
         match self {
             MemberChange::Add(member) => member.id,

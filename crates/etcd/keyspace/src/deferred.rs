@@ -1,7 +1,7 @@
-//! Leaves the large reads of a command to a view: ranges in a transaction, and the previous values of a deletion.
+//! Defers a command's large reads to a read view: ranges in a transaction, and the previous values of a delete.
 //!
-//! The machine only notes what is to be read, and between which two changes. So the commands behind it do not wait for the values, and a
-//! member that has no client for the answer never reads them.
+//! The state machine records only the range and the sub-revision to read it at. Later commands therefore do not wait for the
+//! values, and members without a waiting client never read them.
 
 use crate::write::WriteInProgress;
 use crate::{
@@ -10,32 +10,32 @@ use crate::{
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-/// To sort or filter up to so many keys takes about as long as to read a page. A lock with its waiters is such a range.
+/// Maximum number of keys that cost about as much to sort or filter as reading one page. A lock and its waiters are a typical
+/// example.
 const SHORT_SCAN_KEYS: i64 = 1_000;
 
-/// The answer to a command that lacks some of its keys. [`crate::ReadView::begin_deferred`] reads them.
+/// A command's response with some keys still unread. [`crate::ReadView::begin_deferred`] reads them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeferredAnswer {
     pub(crate) answer: Answer,
-    /// One for each of the answer's [`Answer::key_lists`]. `None`: that list is complete.
+    /// One entry per list in [`KeyspaceResponse::key_lists`]. `None` if that list is complete.
     pub(crate) reads: Vec<Option<DeferredRead>>,
 }
 
-/// A range that is still to be read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct DeferredRead {
     pub(crate) request: RangeRequest,
-    /// The last change that it sees. That may be in the middle of a transaction.
+    /// The last visible change, which may be in the middle of a transaction.
     pub(crate) upto: Revision,
-    /// How many keys its span had then.
+    /// The number of keys in the range at `upto`.
     pub(crate) count: i64,
 }
 
-/// The keys of a range or of a deletion, within an answer.
+/// The key-value list of one range or delete within a response.
 pub struct KeyList<'a> {
-    /// The keys.
+    /// The key-value pairs.
     pub kvs: &'a mut Vec<KeyValue>,
-    /// Whether a limit left any out. A deletion has no such flag.
+    /// The range's `more` flag. `None` for a delete.
     pub(crate) more: Option<&'a mut bool>,
 }
 
@@ -47,7 +47,7 @@ impl DeferredAnswer {
 }
 
 impl Command {
-    /// Whether it reads spans, so that its answer may be deferred.
+    /// Whether the command reads multi-key ranges, which may be deferred.
     pub fn may_defer(&self) -> bool {
         match self.wanted() {
             Command::DeleteRange(deletion) => deletion.reads_span(),
@@ -75,7 +75,7 @@ impl TxnRequest {
 }
 
 impl Answer {
-    /// The lists of keys of its ranges and deletions, at any depth, in the order of the request.
+    /// The key lists of all ranges and deletes at any depth, in request order.
     pub fn key_lists(&mut self) -> Vec<KeyList<'_>> {
         match self {
             Answer::Range(range) => Vec::from([KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) }]),
@@ -104,7 +104,8 @@ fn key_lists(ops: &mut [OpAnswer]) -> Vec<KeyList<'_>> {
 }
 
 impl<V: ValueStore> WriteInProgress<'_, V> {
-    /// Defers a range at this point of the write, if the command would read too many keys with it. Its revision was checked.
+    /// Defers a range at the current sub-revision if it would exceed the command's inline read budget. The range's revision must
+    /// already be validated.
     pub(crate) fn defer_range(&mut self, request: &RangeRequest) -> Option<DeferredRead> {
         if request.range_end.is_empty() || request.count_only {
             return None;
@@ -122,7 +123,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         Some(DeferredRead { request: request.clone(), upto, count })
     }
 
-    /// The same for the previous values of a deletion that is about to begin.
+    /// Like `defer_range`, for the previous values of a delete that has not started yet.
     pub(crate) fn defer_previous(&mut self, request: &DeleteRangeRequest) -> Option<DeferredRead> {
         let DeleteRangeRequest { key, range_end, prev_kv: true } = request else { return None };
         self.defer_range(&RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() })

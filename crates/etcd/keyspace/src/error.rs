@@ -4,9 +4,9 @@ use crate::AuthError;
 use alloc::string::String;
 use core::fmt;
 
-/// An error for the client. It is the same on every member, and has etcd's own message.
+/// A client-facing error, identical on every member.
 ///
-/// clientv3 recognises errors by their text, so `Display` is exact (etcd's api/v3rpc/rpctypes/error.go).
+/// clientv3 matches errors by their text, so `Display` reproduces etcd's exactly (api/v3rpc/rpctypes/error.go).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyspaceError {
     /// A request without a key.
@@ -17,23 +17,23 @@ pub enum KeyspaceError {
     ValueProvided,
     /// `ignore_lease` together with a lease.
     LeaseProvided,
-    /// More operations in a transaction, counted along its nesting, than the server allows.
+    /// A transaction exceeds the operation limit, counted across nesting levels.
     TooManyOps,
     /// A transaction that would change one key twice.
     DuplicateKey,
     /// The revision is older than the last compaction.
     Compacted,
-    /// The revision has not happened yet.
+    /// The revision is newer than the current one.
     FutureRevision,
-    /// A NOSPACE alarm is raised, and the request would store something.
+    /// A NOSPACE alarm is active, and the request would add data.
     NoSpace,
-    /// A CORRUPT alarm is raised.
+    /// A CORRUPT alarm is active.
     Corrupt,
     /// No such lease.
     LeaseNotFound,
     /// A lease with that id exists.
     LeaseExists,
-    /// A lease that would live longer than 9,000,000,000 seconds.
+    /// The TTL exceeds 9,000,000,000 seconds.
     LeaseTtlTooLarge,
     /// A member with that id exists.
     MemberExists,
@@ -43,16 +43,16 @@ pub enum KeyspaceError {
     MemberNotFound,
     /// The member to be promoted is a voter already.
     MemberNotLearner,
-    /// One learner at a time.
+    /// The cluster already has a learner.
     TooManyLearners,
-    /// Users, roles or rights forbid it.
+    /// An authentication or authorization error.
     Auth(AuthError),
-    /// A command that this version cannot apply. The codec refuses these before they reach the machine.
+    /// A command that this version cannot apply. The codec rejects these before they reach the state machine.
     Unsupported(String),
 }
 
 impl KeyspaceError {
-    /// The number of the gRPC status code that goes with the text.
+    /// The gRPC status code.
     pub fn code(&self) -> u32 {
         match self {
             KeyspaceError::EmptyKey

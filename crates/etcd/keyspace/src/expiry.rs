@@ -1,18 +1,18 @@
-//! Lease expiry timers. Only the member that leads keeps them (DESIGN 18); what all members keep is in [`crate::leases`].
+//! Lease expiry timers, which run only on the leader (DESIGN 18). The replicated lease state is in [`crate::leases`].
 //!
 //! ```text
-//!   granted or renewed ──▶ half of what is left has passed (at most five minutes) ──▶ checkpoint, and so on
+//!   granted or renewed ──▶ half the remaining TTL elapses (at most five minutes) ──▶ checkpoint, repeat
 //!          ▲                                                          │
-//!          │ a sign of life                                           ▼
-//!          └───────────────────────────────────────────────── nothing is left ──▶ LeaseRevoke, through the log
+//!          │ keep-alive                                               ▼
+//!          └───────────────────────────────────────────────────── TTL expires ──▶ LeaseRevoke, through the log
 //! ```
 //!
-//! A leader's clocks begin with its term, at what the last checkpoint left of each lease, so that nothing ends early. Thanks to the
-//! checkpoints a change of leader gives a silent lease no more than as much again as it had left, and never more than five minutes.
-//! (etcd restarts leases whole unless told otherwise; with its checkpoints, those under five minutes: etcd#9888.) A healthy client
-//! renews every third of the TTL and costs no checkpoint.
+//! A new leader starts each timer from the last checkpointed TTL, so no lease expires early. With checkpoints, a leader change at
+//! most doubles an idle lease's remaining time, and adds at most five minutes. (etcd resets leases to their full TTL by default.
+//! Even with checkpoints it does so for TTLs under five minutes: etcd#9888.) A healthy client renews every third of the TTL and
+//! causes no checkpoints.
 //!
-//! What is decided here is a command of this leader in this term: the replica proposes it, or forgets it with the term.
+//! The generated commands are valid only in the current term: the replica proposes them, or drops them when the term ends.
 
 use crate::leases::{Leases, StoredLeaseTtl};
 use crate::{Command, LeaseCheckpoint};
@@ -21,41 +21,41 @@ use alloc::vec::Vec;
 use consensus::Instant;
 use core::time::Duration;
 
-/// Leases that run out together are ended so many at a time …
+/// Maximum number of expired leases revoked per batch.
 const ENDED_AT_A_TIME: usize = 100;
-/// … with this pause between: a thousand a second, as etcd's leaseRevokeRate, in one entry of the log each.
+/// Interval between batches. Allows 1,000 revocations per second, like etcd's leaseRevokeRate, with one log entry each.
 const PAUSE: Duration = Duration::from_millis(100);
-/// After a change of leader no more than three quarters of that run out within a second (etcd's Promote), so that there is time to
-/// renew those that were due together.
+/// Maximum expirations per second after a leader change: three quarters of the revocation rate (etcd's Promote). This leaves time
+/// to renew leases that were due together.
 const ENDING_A_SECOND: usize = 750;
-/// So many leases are noted in one checkpoint, as in etcd.
+/// Maximum number of leases per checkpoint, as in etcd.
 const CHECKPOINTED_AT_A_TIME: usize = 1000;
-/// A silent lease is noted at least this often, as in etcd.
+/// Maximum interval between checkpoints of an idle lease, as in etcd.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
-/// What would be less than this from the last one is not worth a checkpoint.
+/// Minimum interval between checkpoints of a lease.
 const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// A revocation that was refused (a CORRUPT alarm does) is proposed again after this.
+/// Delay before retrying a rejected revocation, such as during a CORRUPT alarm.
 const REFUSED_PAUSE: Duration = Duration::from_secs(3);
 
-/// What holds signs of life up for less than this is no more than a slow network.
+/// Minimum stall that extends leases. Shorter ones are no worse than network latency.
 const HEARD_LATE: Duration = Duration::from_millis(100);
 
-/// The place of a checkpoint that will be after all that the log holds.
+/// Placeholder log index for a checkpoint that has not been proposed yet.
 const DECIDED: u64 = u64::MAX;
 
-/// The settings for lease timers on the leader. They are not part of the state.
+/// Settings for the leader's lease timers. Not replicated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LeaseFailoverSettings {
-    /// What a leader that has just been elected adds to the life of every lease: an election timeout, as long as clients may have
-    /// had nobody to renew with (etcd's Promote).
+    /// Time that a new leader adds to every lease: one election timeout, during which clients may have been unable to renew
+    /// (etcd's Promote).
     pub extension: Duration,
-    /// Whether this member as a leader notes in the log how long leases have left. Go members that are not told
-    /// `--experimental-enable-lease-checkpoint` never clear such a note: as leaders they would cut every later renewal to it.
+    /// Whether the leader checkpoints remaining TTLs in the log. Go members without `--experimental-enable-lease-checkpoint`
+    /// never clear a checkpoint, so as leaders they would cap every later renewal at its value.
     pub checkpoints: bool,
 }
 
 impl Default for LeaseFailoverSettings {
-    /// etcd's, for an election timeout of one second.
+    /// etcd's values for an election timeout of one second.
     fn default() -> LeaseFailoverSettings {
         LeaseFailoverSettings { extension: Duration::from_secs(1), checkpoints: true }
     }
@@ -64,35 +64,34 @@ impl Default for LeaseFailoverSettings {
 /// The result of a lease keep-alive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Renewal {
-    /// The lease lives for its whole TTL from now on.
+    /// The lease was reset to its full TTL.
     Renewed {
-        /// Seconds.
+        /// The TTL in seconds.
         ttl: i64,
-        /// The log holds a checkpoint of the time before. Until one of 0 is applied after it, in this term, the next leader could end the
-        /// lease earlier than promised here: the client is not to be answered before.
+        /// The log holds a checkpoint from before this renewal, so the next leader could expire the lease early. Do not respond
+        /// to the client until a checkpoint of 0 has been applied after it in this term.
         checkpointed: bool,
     },
-    /// The lease has run out, and its end is on its way through the log. It may still be renewed by another leader, if that comes
-    /// first: ask again.
+    /// The lease has expired and its revocation is pending. Retry, because a new leader may still renew it first.
     Expired,
-    /// This member does not lead.
+    /// This member is not the leader.
     NotLeader,
 }
 
 /// Lease counters since this member started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeaseCounts {
-    /// Granted.
+    /// Leases granted.
     pub granted: u64,
-    /// Ended, for whatever reason.
+    /// Leases revoked for any reason.
     pub revoked: u64,
-    /// Renewed by this member as the leader.
+    /// Renewals served by this member as leader.
     pub renewed: u64,
-    /// Ended because this member, as the leader, found that they had run out.
+    /// Leases that this member, as leader, revoked on expiry.
     pub expired: u64,
-    /// How many were granted for up to 1, 2, 4, 8, … seconds, each counted once; the last for longer.
+    /// Non-cumulative histogram of granted TTLs, with upper bounds of 1, 2, 4, 8, … seconds and an overflow bucket.
     pub ttls: [u64; TTL_BUCKETS + 1],
-    /// The sum of what was granted, in seconds.
+    /// The sum of granted TTLs in seconds.
     pub ttl_seconds: u64,
 }
 
@@ -124,22 +123,22 @@ pub(crate) struct LeaseExpiryTracker {
 #[derive(Debug, Default)]
 struct LeaseTimers {
     clocks: BTreeMap<i64, LeaseTimer>,
-    /// When to look at which lease again: once for each whose end has not been decided.
+    /// The next check time of each lease that has no pending revocation.
     agenda: BTreeSet<(Instant, i64)>,
     /// Leases whose revocation this leader has proposed, for any reason, with its log index.
     ending: BTreeMap<i64, u64>,
-    /// Not before this.
+    /// Earliest time for the next batch.
     rest: Instant,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct LeaseTimer {
     ends: Instant,
-    /// Its place in the agenda; `None` if its end is on its way.
+    /// The lease's time in `schedule`. `None` if its revocation is pending.
     look: Option<Instant>,
-    /// The last entry of this term that notes how long it has left; [`DECIDED`] if that is decided and not in the log yet.
+    /// Log index of the lease's last checkpoint in this term, or [`PENDING_CHECKPOINT`] if it is not in the log yet.
     noted: u64,
-    /// Its end was decided here.
+    /// This leader expired the lease.
     expired: bool,
 }
 
@@ -152,7 +151,7 @@ impl LeaseExpiryTracker {
         self.now
     }
 
-    /// Clients could not be heard for so long: every lease lives so much longer.
+    /// Extends every lease by the duration of a stall that blocked keep-alives.
     pub(crate) fn hold(&mut self, time: Duration) {
         if time < HEARD_LATE {
             return;
@@ -165,7 +164,7 @@ impl LeaseExpiryTracker {
         clocks.agenda = clocks.agenda.iter().map(|&(look, id)| (look + time, id)).collect();
     }
 
-    /// This member leads: every lease lives for what the last checkpoint left of it, and a little longer.
+    /// Starts the timers on becoming leader, from each lease's checkpointed TTL plus the extension.
     pub(crate) fn lead(&mut self, now: Instant, leases: &Leases) {
         self.now = now;
         let settings = self.settings;
@@ -183,7 +182,7 @@ impl LeaseExpiryTracker {
         self.leading = Some(clocks);
     }
 
-    /// A known mistake: each leader lets every lease begin anew.
+    /// Injected bug for mutation testing: a new leader resets every lease to its full TTL.
     fn begins_whole(&self) -> bool {
         #[cfg(feature = "mutants")]
         return self.begins_whole;
@@ -191,7 +190,7 @@ impl LeaseExpiryTracker {
         false
     }
 
-    /// Leadership is lost, and with it every clock.
+    /// Discards all timers on losing leadership.
     pub(crate) fn abandon(&mut self) {
         self.leading = None;
     }
@@ -206,7 +205,7 @@ impl LeaseExpiryTracker {
         }
     }
 
-    /// The entry at `index` ends a lease, or fails to.
+    /// Called when the revocation at `index` is applied, whether or not it succeeds.
     pub(crate) fn ending(&mut self, id: i64, index: u64) {
         if let Some(clocks) = &mut self.leading
             && clocks.ending.get(&id).is_some_and(|&last| last <= index)
@@ -222,7 +221,7 @@ impl LeaseExpiryTracker {
         }
     }
 
-    /// The end of a lease was refused.
+    /// Schedules a retry after a revocation was rejected.
     pub(crate) fn not_ended(&mut self, id: i64) {
         if let Some(clocks) = &mut self.leading
             && !clocks.ending.contains_key(&id)
@@ -231,8 +230,8 @@ impl LeaseExpiryTracker {
         }
     }
 
-    /// Notes that a command goes into the log at `index`. A lease with a pending revocation, from any source, must not be revoked again: by then a
-    /// new lease might have the same id.
+    /// Records that a command was proposed at `index`. A lease with a pending revocation, from any source, must not be revoked
+    /// again: by then a new lease might have the same id.
     pub(crate) fn proposed(&mut self, index: u64, command: &Command) {
         let Some(clocks) = &mut self.leading else { return };
         match command {
@@ -251,28 +250,28 @@ impl LeaseExpiryTracker {
         }
     }
 
-    /// A sign of life, to be asked for only once it is certain that this member leads. `applied` is the last entry applied.
+    /// Handles a keep-alive. Call only after leadership is confirmed. `applied` is the last applied index.
     pub(crate) fn renew(&mut self, id: i64, terms: StoredLeaseTtl, applied: u64) -> Renewal {
         let Some(clocks) = &mut self.leading else { return Renewal::NotLeader };
         let Some(&clock) = clocks.clocks.get(&id) else { return Renewal::NotLeader };
-        // etcd's Renew waits for the end of a lease that has run out, whether that is decided already or about to be.
+        // etcd's Renew waits for an expired lease to be revoked, whether or not the revocation has been issued yet.
         if clock.ends <= self.now {
             return Renewal::Expired;
         }
-        // A lease with a pending revocation is no longer in the agenda, and is not added again.
+        // A lease with a pending revocation is not rescheduled.
         clocks.renew(id, self.now + seconds(terms.ttl), self.now, self.settings.checkpoints);
         self.tally.renewed += 1;
         Renewal::Renewed { ttl: terms.ttl, checkpointed: terms.remaining_ttl > 0 || clock.noted > applied }
     }
 
-    /// Whole seconds left, rounded towards zero, and negative for one that should be gone; `None` unless leading.
+    /// Seconds until expiry, truncated toward zero and negative if overdue. `None` unless this member is the leader.
     pub(crate) fn left(&self, id: i64) -> Option<i64> {
         let clock = self.leading.as_ref()?.clocks.get(&id)?;
         let (left, over) = (clock.ends.since(self.now).as_secs(), self.now.since(clock.ends).as_secs());
         Some(left as i64 - over as i64)
     }
 
-    /// Leases as etcd lists them: on the leader those first that have least left, elsewhere by id.
+    /// Orders leases as etcd lists them: by remaining TTL on the leader, by id elsewhere.
     pub(crate) fn in_order(&self, ids: impl Iterator<Item = i64>) -> Vec<i64> {
         let mut ids: Vec<i64> = ids.collect();
         if let Some(clocks) = &self.leading {
@@ -286,7 +285,7 @@ impl LeaseExpiryTracker {
         look.map_or(Instant::NEVER, |(look, rest)| look.max(rest))
     }
 
-    /// What is to be proposed now.
+    /// Returns the revocations and checkpoints to propose now.
     pub(crate) fn due(&mut self, now: Instant, leases: &Leases) -> Vec<Command> {
         self.now = now;
         let mut due = Vec::new();
@@ -357,7 +356,7 @@ impl LeaseTimers {
         }
     }
 
-    /// A sign of life that comes before the log takes the checkpoint is cut by it all the same.
+    /// A checkpoint that is not logged yet would still shorten a renewal that arrives before it.
     fn note_decided(&mut self, id: i64) {
         if let Some(clock) = self.clocks.get_mut(&id) {
             clock.noted = DECIDED;
@@ -370,7 +369,7 @@ impl LeaseTimers {
     }
 }
 
-/// When half of what is left has passed, or all of it.
+/// The next checkpoint time, after half the remaining TTL, or else the expiry time.
 fn next_look(now: Instant, ends: Instant, checkpoints: bool) -> Instant {
     let pause = (ends.since(now) / 2).min(CHECKPOINT_INTERVAL);
     if checkpoints && pause >= CHECKPOINT_INTERVAL_MIN { now + pause } else { ends }
@@ -380,7 +379,7 @@ fn seconds(seconds: i64) -> Duration {
     Duration::from_secs(seconds.max(0).unsigned_abs())
 }
 
-/// In whole seconds, rounded up, as a checkpoint has it: what is rounded away must not end a lease early.
+/// Rounds up to whole seconds, so that a checkpoint never expires a lease early.
 fn ceil(span: Duration) -> i64 {
     i64::try_from(span.as_secs()).unwrap_or(i64::MAX).saturating_add(i64::from(span.subsec_nanos() > 0))
 }

@@ -1,12 +1,11 @@
-//! Flushes: all changes since the previous flush, written to disk as one unit.
+//! Flushes: all changes since the previous flush, written to disk atomically.
 //!
 //! ```text
-//!   flush() ──▶ FlushBatch ──▶ written behind the machine, in one transaction ──▶ flushed()
+//!   flush() ──▶ FlushBatch ──▶ written in the background, in one transaction ──▶ flushed()
 //! ```
 //!
-//! What was flushed stands for one moment of the machine: its applied position comes with it. So a data file that holds whole
-//! flushes holds the machine of some position, and the log says what came after it. The next flush waits until the last one is
-//! durable.
+//! Each batch carries its applied position. The data file therefore always holds a consistent state at some position, and the log
+//! supplies the rest. The next flush waits until the previous one is durable.
 
 use crate::{KeyChangeList, Keyspace, Revision, UnwrittenChanges, ValueStore};
 use alloc::vec::Vec;
@@ -16,29 +15,29 @@ use consensus::Position;
 /// The changes since the last flush.
 #[derive(Clone, Debug)]
 pub struct FlushBatch {
-    /// The last entry whose effect it holds.
+    /// The last entry included.
     pub applied: Position,
-    /// Everything small, whole: the beginning of a snapshot.
+    /// The complete metadata, encoded as a snapshot head.
     pub head: Bytes,
-    /// Leases that were made or changed, as rows, or ended.
+    /// Rows of granted or updated leases. `None` for revoked leases.
     pub leases: Vec<(i64, Option<Bytes>)>,
-    /// Changes that were made and not swept up since.
+    /// New changes that have not been swept.
     pub changes: KeyChangeList,
-    /// Changes of earlier flushes that were swept up, in order.
+    /// Sorted revisions of previously flushed changes that have since been swept.
     pub removed: Vec<Revision>,
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// What changed since this was last called. [`Keyspace::flushed`] is to follow before the next call.
+    /// Takes the changes since the last flush. Call [`Keyspace::flushed`] before flushing again.
     ///
-    /// Of machines whose values write behind it, alone: what has no place to be kept has no account of what is new.
+    /// Only for write-behind value stores. Others do not track unflushed changes.
     pub fn flush(&mut self) -> FlushBatch {
-        assert!(!self.is_unfinished(), "what is flushed stands for one moment, and not for the middle of a command");
+        assert!(!self.is_unfinished(), "cannot flush a partially applied command");
         let UnwrittenChanges { changes, removed } = self.values.take_unwritten();
         FlushBatch { applied: self.applied, head: self.head().into(), leases: self.leases.take_touched(), changes, removed }
     }
 
-    /// What was last flushed is durable.
+    /// Marks the last flush as durable.
     pub fn flushed(&mut self) {
         self.values.written();
     }

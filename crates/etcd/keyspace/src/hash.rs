@@ -1,23 +1,25 @@
-//! HashKV: the checksum by which etcd's members find out whether they hold the same history.
+//! HashKV: the checksum with which etcd members verify that their histories match.
 //!
-//! CRC-32C over `key`, then for every change up to the revision asked for, in order, what etcd has in its file: the revision
-//! (8 bytes main, `_`, 8 bytes sub, and `t` if it is a deletion) and the mvccpb.KeyValue. Left out are, below the last compaction,
-//! changes that are not the newest of their key at the revision asked for (unless no key exists there), and deletions exactly at
-//! the compaction, which members before 3.5.16 do not keep.
+//! It is the CRC-32C of `key`, followed by etcd's row for each change up to the requested revision, in order. A row is the
+//! revision (8 bytes main, `_`, 8 bytes sub, and `t` for a tombstone) and the mvccpb.KeyValue. Two kinds of rows are excluded:
 //!
-//! It reads the whole history, so it is taken in steps: a [`HashInProgress`] remembers where it is, and while it lasts nothing is swept
-//! up that it counts.
+//! - Changes below the compaction revision that are not their key's latest at the requested revision, unless no key exists at
+//!   that revision.
+//! - Tombstones exactly at the compaction revision, which members before 3.5.16 do not keep.
+//!
+//! Hashing reads the entire history, so it is incremental. A [`HashInProgress`] tracks the position and pins the rows it needs
+//! against sweeps.
 //!
 //! ```text
 //!   begin ──▶ does any key exist at that revision? ──▶ the rows, in order ──▶ checksum
 //! ```
 //!
-//! A compaction takes one, too, as etcd's does: of all up to its revision, as of the compaction *before* it, since afterwards that
-//! cannot be had any more. The newest of them are remembered, and are the answer when just that revision is asked for (etcd:
-//! hashStorage), so that members compare each compaction for the price of taking it.
+//! As in etcd, each compaction also hashes the history up to its revision, relative to the *previous* compaction, since that data
+//! is gone afterward. The most recent of these hashes are cached and returned for requests at exactly that revision (etcd:
+//! hashStorage), so members can compare each compaction at no extra cost.
 //!
-//! etcd has an older checksum, Hash, of all that is in its file: there the changes are one bucket of several, with all rows that
-//! compactions left. What stands before and behind them the caller knows ([`Keyspace::begin_whole_hash`]).
+//! etcd's older Hash RPC covers the entire database file, in which the changes that survive compaction are one bucket of several.
+//! The caller supplies the bytes before and after that bucket ([`Keyspace::begin_full_hash`]).
 
 mod row;
 
@@ -28,25 +30,25 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 pub use row::etcd_row;
 
-/// How many checksums of compactions are remembered (etcd: hashStorageMaxSize).
+/// Maximum number of cached compaction hashes (etcd: hashStorageMaxSize).
 const KEPT: usize = 10;
-/// A row of so many bytes is one of a budget, a larger one is more.
+/// Row bytes per additional unit of budget.
 const ROW_BYTES: usize = 1024;
 
 /// A checksum in progress.
 #[derive(Debug)]
 pub struct HashInProgress {
-    /// Names it among what holds the sweep back; `None` if it is taken in one go.
+    /// The pin that blocks sweeps. `None` if the hash is computed in one step.
     pin: Option<u64>,
-    /// The newest revision when it began.
+    /// The current revision when hashing started.
     revision: i64,
-    /// The compaction from which on it is taken.
+    /// The compaction revision at which the hashed range starts.
     compacted: i64,
-    /// The revision up to which it is taken.
+    /// The last revision to include.
     upto: i64,
     of: HashSubject,
     stage: Stage,
-    /// A deletion exactly at the end was all that was left.
+    /// Only a tombstone exactly at `upto` remained.
     only_deletion: bool,
     checksum: Checksum,
 }
@@ -55,7 +57,8 @@ pub struct HashInProgress {
 #[derive(Debug)]
 pub(crate) struct CompactionHash {
     hash: HashKv,
-    /// A member that has not come to the compaction yet, and is asked for the same revision, has another if only a deletion was left.
+    /// False if only a tombstone remained. A member that has not applied the compaction yet then computes a different hash for
+    /// the same revision.
     comparable: bool,
 }
 
@@ -64,25 +67,24 @@ pub(crate) struct CompactionHash {
 enum HashSubject {
     /// The history, for a HashKV request.
     History,
-    /// The history, by a compaction. Of those etcd takes a deletion exactly at the end for something that is left.
+    /// The history, for a compaction. In this case etcd counts a tombstone exactly at `upto` as retained.
     Compaction,
-    /// Everything; what stands behind the history.
+    /// The entire database. Holds the bytes that follow the history.
     Whole(Vec<u8>),
 }
 
 /// The stage of a checksum in progress.
 #[derive(Debug)]
 enum Stage {
-    /// To look, from this key on, whether any exists at that revision.
+    /// Searching from this key for any key that exists at `upto`.
     Exists(Bytes),
-    /// The rows from here on, and whether any key exists.
+    /// Hashing rows from this revision. The flag records whether any key exists.
     Rows(Revision, bool),
-    /// Nothing: it is known.
     Known(HashKv),
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Begins to take the checksum of the history up to a revision; 0: now. To be ended by [`Keyspace::end_hash`].
+    /// Starts hashing the history up to a revision, or 0 for the current one. Must be paired with [`Keyspace::end_hash`].
     pub fn begin_hash(&mut self, asked: i64) -> Result<HashInProgress, KeyspaceError> {
         let mut hashing = match self.hashes.iter().find(|known| known.hash.hash_revision == asked) {
             Some(known) => self.known(known.hash),
@@ -92,8 +94,8 @@ impl<V: ValueStore> Keyspace<V> {
         Ok(hashing)
     }
 
-    /// Begins to take the checksum of everything as of now: of `before`, of all rows that the last compaction leaves, of `behind`. To be
-    /// ended by [`Keyspace::end_hash`].
+    /// Starts hashing the entire current database: `prefix`, all rows that survive the last compaction, and `suffix`. Must be
+    /// paired with [`Keyspace::end_hash`].
     pub fn begin_whole_hash(&mut self, before: &[u8], behind: Vec<u8>) -> HashInProgress {
         let mut checksum = Checksum::new();
         checksum.update(before);
@@ -110,20 +112,20 @@ impl<V: ValueStore> Keyspace<V> {
         }
     }
 
-    /// Ends what [`Keyspace::begin_hash`] began, complete or not.
+    /// Releases a hash started by [`Keyspace::begin_hash`], whether or not it completed.
     pub fn end_hash(&mut self, hashing: HashInProgress) {
         if let Some(pin) = hashing.pin {
             self.pins.remove(&pin);
         }
     }
 
-    /// Takes the checksum in one go. What compactions left behind is not looked at: this depends on nothing but the log.
+    /// Computes the hash in one step. Bypasses the cached compaction hashes, so the result depends only on the log.
     pub(crate) fn hash_kv(&self, asked: i64) -> Result<HashKv, KeyspaceError> {
         let mut hashing = self.hashing(asked)?;
         Ok(self
             .view()
             .hash_on(&mut hashing, &mut usize::MAX.clone())
-            .expect("there is nothing that it could not do within its budget"))
+            .expect("budget is unlimited"))
     }
 
     fn hashing(&self, asked: i64) -> Result<HashInProgress, KeyspaceError> {
@@ -174,12 +176,13 @@ impl<V: ValueStore> Keyspace<V> {
         }
     }
 
-    /// The checksum that a compaction waits for, to be taken of a view. Nothing is swept up until [`Keyspace::end_compaction_hash`].
+    /// Takes the pending compaction hash, to compute it on a read view. Sweeping is blocked until
+    /// [`Keyspace::end_compaction_hash`].
     pub fn take_compaction_hash(&mut self) -> Option<HashInProgress> {
         self.compaction_hash.take()
     }
 
-    /// Ends the checksum of a compaction, and remembers it in place of the oldest.
+    /// Finishes a compaction hash and caches it, evicting the oldest if necessary.
     pub fn end_compaction_hash(&mut self, hashing: HashInProgress, hash: HashKv) {
         if self.hashes.len() == KEPT {
             self.hashes.pop_front();
@@ -188,12 +191,12 @@ impl<V: ValueStore> Keyspace<V> {
         self.end_hash(hashing);
     }
 
-    /// The checksums of compactions that every member has that is asked for them, before it comes to the compaction and after.
+    /// The compaction hashes that any member reproduces, whether or not it has applied that compaction yet.
     pub(crate) fn comparable_hashes(&self) -> Vec<HashKv> {
         self.hashes.iter().filter(|known| known.comparable).map(|known| known.hash).collect()
     }
 
-    /// Holds back the sweep of every compaction after `compacted`.
+    /// Blocks the sweep of every compaction after `compacted`. Returns the pin id.
     pub(crate) fn pin(&mut self, compacted: i64) -> u64 {
         let pin = self.next_pin;
         self.next_pin += 1;
@@ -239,7 +242,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         }
     }
 
-    /// Whether etcd would keep any change at or before the revision, and the key to look on from if that is not known yet.
+    /// Returns the key to resume from if the budget ran out, and whether etcd would retain any change at or before `upto`.
     fn exists(&self, hashing: &mut HashInProgress, from: &Bytes, budget: &mut usize) -> (Option<Bytes>, bool) {
         let upto = hashing.upto;
         for (key, history) in self.index.range(KeyRange::Span(from, None)) {
@@ -257,7 +260,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         (None, hashing.only_deletion)
     }
 
-    /// Takes in rows until the budget is spent; returns where to go on.
+    /// Hashes rows until the budget is spent. Returns the revision to resume from.
     fn rows(&self, hashing: &mut HashInProgress, from: Revision, exists: bool, budget: &mut usize) -> Option<Revision> {
         let mut row = Vec::new();
         for (at, change) in self.values.scan(from).take_while(|(at, _)| at.main <= hashing.upto) {
@@ -276,7 +279,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         None
     }
 
-    /// Whether a change at or below the compaction counts.
+    /// Whether a change at or below the compaction revision is included in the hash.
     fn is_hashed(&self, hashing: &HashInProgress, at: Revision, change: &KeyChange, exists: bool) -> bool {
         let Some(history) = self.index.history(change.key()) else { return false };
         if matches!(hashing.of, HashSubject::Whole(_)) {

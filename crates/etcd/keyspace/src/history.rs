@@ -1,6 +1,6 @@
-//! The history of one key: at which revisions it was changed.
+//! The revision history of one key.
 //!
-//! A key's life is a row of *generations*, each from a creation to a deletion (etcd's keyIndex):
+//! etcd's keyIndex models it as a sequence of *generations*, each from a creation to a deletion:
 //!
 //! ```text
 //!   put 2   put 3   delete 5   put 8   put 9
@@ -8,9 +8,9 @@
 //!   ╰─ created 2 ───────╯      ╰─ created 8 ─…
 //! ```
 //!
-//! Here it is one list of marks, oldest first, each of which says what etcd derives from its generation: the creation and the
-//! version. A deletion has version 0. The newest mark lies outside the list, so that a key that was written once, as most are,
-//! needs no list.
+//! This module uses one flat list, oldest first. Each entry stores the create revision and version that etcd derives from the
+//! generation. A tombstone has version 0. The latest entry is stored inline, so the common case of a key written once needs no
+//! list.
 
 use crate::shared_map::{Counted, LiveCount, SharedMap};
 use crate::value_length::ValueLength;
@@ -20,11 +20,11 @@ use bytes::Bytes;
 /// One change of one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct KeyRevision {
-    /// When.
+    /// The revision of the change.
     pub(crate) at: Revision,
-    /// When the key was created; 0 for a deletion.
+    /// The key's create revision; 0 for a tombstone.
     pub(crate) created: i64,
-    /// How often it was written since; 0 for a deletion.
+    /// The number of writes since creation; 0 for a tombstone.
     pub(crate) version: i64,
 }
 
@@ -37,7 +37,7 @@ impl KeyRevision {
         KeyRevision { at, created: 0, version: 0 }
     }
 
-    /// The mark of a put that follows this one.
+    /// The entry for a subsequent put at `at`.
     pub(crate) fn put(self, at: Revision) -> KeyRevision {
         if self.is_deletion() {
             KeyRevision::creation(at)
@@ -46,7 +46,7 @@ impl KeyRevision {
         }
     }
 
-    /// What the index knows of a write.
+    /// Builds a `KeyValue` from index data alone.
     pub(crate) fn without_value(self, key: &Bytes, lease: i64) -> KeyValue {
         let (create_revision, mod_revision) = (self.created, self.at.main);
         KeyValue { key: key.clone(), create_revision, mod_revision, version: self.version, value: Bytes::new(), lease }
@@ -60,13 +60,12 @@ impl KeyRevision {
 /// The history of one key. Never empty.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyHistory {
-    /// The newest change.
     latest: KeyRevision,
-    /// Those before it. A key may have millions, so copies of the index share them, too.
+    /// Earlier changes. A key may have millions, so clones of the index share them too.
     older: SharedMap<Revision, CreateRevisionAndVersion>,
-    /// The lease that the key is attached to now; 0: none.
+    /// The currently attached lease, or 0 for none.
     pub(crate) lease: i64,
-    /// Of the newest change.
+    /// The value length of `latest`.
     pub(crate) value_length: ValueLength,
 }
 
@@ -83,7 +82,7 @@ fn mark(&(at, CreateRevisionAndVersion { created, version }): &(Revision, Create
     KeyRevision { at, created, version }
 }
 
-/// A key counts while it exists.
+/// A key is counted while it exists.
 impl Counted for KeyHistory {
     fn count(&self) -> LiveCount {
         LiveCount {
@@ -98,14 +97,14 @@ impl Counted for KeyHistory {
     }
 }
 
-/// What is left of a history after [`KeyHistory::forget`].
+/// The outcome of [`KeyHistory::prune`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ForgetOutcome {
-    /// Something that a reader may ask for.
+    /// Readable changes remain.
     Some,
-    /// Nothing: the key goes.
+    /// No changes remain, so the key must be removed.
     Nothing,
-    /// More to forget; the budget is spent.
+    /// The budget ran out before pruning finished.
     More,
 }
 
@@ -114,7 +113,6 @@ impl KeyHistory {
         KeyHistory { latest: mark, older: SharedMap::default(), lease: 0, value_length: ValueLength::new(None) }
     }
 
-    /// The newest change.
     pub(crate) fn latest(&self) -> KeyRevision {
         self.latest
     }
@@ -125,25 +123,24 @@ impl KeyHistory {
     }
 
     pub(crate) fn push(&mut self, mark: KeyRevision) {
-        assert!(self.latest.at < mark.at, "a key's history goes forward: {} after {}", mark.at, self.latest.at);
+        assert!(self.latest.at < mark.at, "key revision out of order: {} after {}", mark.at, self.latest.at);
         let KeyRevision { at, created, version } = core::mem::replace(&mut self.latest, mark);
         self.older.insert(&at, CreateRevisionAndVersion { created, version });
         self.value_length = ValueLength::new(None);
     }
 
-    /// Whether `mark` can be the first that is known of a key. Where the past was compacted away, a key may begin in the middle of
-    /// its life, or with its end.
+    /// Whether `key_rev` is a valid first entry. After a compaction, a history may start mid-generation or with a tombstone.
     pub(crate) fn can_begin(mark: KeyRevision, compacted: i64) -> bool {
         mark.at.main <= compacted || mark == KeyRevision::creation(mark.at)
     }
 
-    /// Whether `mark` can come next.
+    /// Whether `key_rev` is a valid next entry.
     pub(crate) fn can_follow(&self, mark: KeyRevision) -> bool {
         let fits = if mark.is_deletion() { self.is_alive() } else { mark == self.latest.put(mark.at) };
         fits && self.latest.at < mark.at
     }
 
-    /// Whether [`KeyHistory::forget`] has nothing to do.
+    /// Whether [`KeyHistory::prune`] has nothing to remove.
     pub(crate) fn is_swept(&self, compacted: i64) -> bool {
         self.needs(self.older.first().map_or(self.latest, mark).at, compacted)
     }
@@ -161,24 +158,24 @@ impl KeyHistory {
         self.get_upto(Revision::end_of(main))
     }
 
-    /// The same as of a change, which may be in the middle of a write.
+    /// Like `get`, at a sub-revision that may be in the middle of a transaction.
     pub(crate) fn get_upto(&self, upto: Revision) -> Option<KeyRevision> {
         let newest = if self.latest.at <= upto { self.latest } else { mark(self.older.floor(&upto)?) };
         (!newest.is_deletion()).then_some(newest)
     }
 
-    /// The lease that the write `mark` attached the key to, if it is the newest. Of those before it only the values know.
+    /// The lease at `key_rev`, if that is the latest change. Earlier leases are only in the value store.
     pub(crate) fn lease_at(&self, mark: KeyRevision) -> Option<i64> {
         (mark.at == self.latest.at).then_some(self.lease)
     }
 
-    /// The length of the value that the write `mark` put, if it is the newest.
+    /// The value length at `key_rev`, if that is the latest change.
     pub(crate) fn value_length_at(&self, mark: KeyRevision) -> Option<&ValueLength> {
         (mark.at == self.latest.at).then_some(&self.value_length)
     }
 
-    /// The change that etcd's HashKV counts for this key as of `main`: the last write, if the key existed then. But if it was deleted
-    /// and put again at `main` itself, etcd takes the deletion for the last word.
+    /// The change that etcd's HashKV includes for this key at `main`: the last put, if the key existed then. If the key was
+    /// deleted and put again within `main`, etcd treats it as deleted.
     pub(crate) fn hashed(&self, main: i64) -> Option<KeyRevision> {
         let deleted_there = || {
             self.older
@@ -190,9 +187,9 @@ impl KeyHistory {
         self.get(main).filter(|mark| mark.at.main < main || !deleted_there())
     }
 
-    /// Whether the change at `at` can still be asked for after a compaction at `compacted`: what is newer can, and of the rest
-    /// the newest. A deletion that is older says no more than its absence; one exactly there is kept, for watchers that start
-    /// there (etcd since 3.5.16).
+    /// Whether the change at `at` survives a compaction at `compacted`. All newer changes survive, as does the latest of the rest
+    /// unless it is an older tombstone. A tombstone exactly at `compacted` is kept for watchers that start there (etcd since
+    /// 3.5.16).
     pub(crate) fn needs(&self, at: Revision, compacted: i64) -> bool {
         if at.main > compacted {
             return true;
@@ -200,8 +197,8 @@ impl KeyHistory {
         self.newest_upto(compacted).is_some_and(|mark| mark.at == at && !(mark.is_deletion() && at.main < compacted))
     }
 
-    /// Forgets what is not needed after a compaction at `compacted`, oldest first. Takes one from `budget` for each change and
-    /// hands it to `forgotten`.
+    /// Removes the changes that do not survive a compaction at `compacted`, oldest first. Each costs one unit of `budget` and is
+    /// passed to `on_pruned`.
     pub(crate) fn forget(&mut self, compacted: i64, budget: &mut usize, forgotten: &mut impl FnMut(Revision)) -> ForgetOutcome {
         while let Some(&(oldest, _)) = self.older.first() {
             if self.needs(oldest, compacted) {
@@ -228,7 +225,7 @@ mod tests {
     use alloc::vec;
     use alloc::vec::Vec;
 
-    /// The history drawn above.
+    /// The history from the module documentation.
     fn history() -> KeyHistory {
         let mut history = KeyHistory::new(KeyRevision::creation(Revision::new(2, 0)));
         history.push(history.latest().put(Revision::new(3, 0)));

@@ -1,4 +1,4 @@
-//! The index: every key, and at which revisions it was changed.
+//! The in-memory index from keys to their revision histories.
 
 use crate::history::{ForgetOutcome, KeyHistory, KeyRevision};
 use crate::shared_map::{Counted, LeafMut, LiveCount, SharedMap};
@@ -7,9 +7,9 @@ use crate::value_length::ValueLength;
 use crate::{KeyRange, Revision};
 use bytes::Bytes;
 
-/// The index. Keys are kept in allocations of their own, so that a small key does not hold the large message that brought it.
+/// The key index. Keys are copied, so that a small key does not keep a large request message alive.
 ///
-/// A clone costs nothing, and stays as it is.
+/// Clones are cheap and unaffected by later changes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     keys: SharedMap<Bytes, KeyHistory>,
@@ -17,27 +17,25 @@ pub(crate) struct Index {
 
 /// The outcome of a put in the index.
 pub(crate) struct PutOutcome {
-    /// The key, as the index holds it.
+    /// The index's copy of the key.
     pub(crate) key: Bytes,
-    /// The new mark.
     pub(crate) mark: KeyRevision,
     /// The lease that the key was attached to.
     pub(crate) old_lease: i64,
 }
 
-/// A key that was deleted.
 pub(crate) struct DeletedKey<'a> {
     pub(crate) key: &'a Bytes,
-    /// When.
+    /// The revision of the tombstone.
     pub(crate) at: Revision,
-    /// When it was last written.
+    /// The revision of the key's last put.
     pub(crate) written: Revision,
-    /// The lease that it was attached to.
+    /// The lease that the key was attached to.
     pub(crate) lease: i64,
 }
 
 impl Index {
-    /// How many keys exist now.
+    /// The number of live keys.
     pub(crate) fn alive(&self) -> u64 {
         self.keys.alive() as u64
     }
@@ -46,7 +44,7 @@ impl Index {
         self.keys.get(key).map(|(_, history)| history)
     }
 
-    /// A key as the index holds it, with its history.
+    /// The index's copy of a key, with its history.
     pub(crate) fn entry(&self, key: &[u8]) -> Option<&(Bytes, KeyHistory)> {
         self.keys.get(key)
     }
@@ -57,17 +55,17 @@ impl Index {
         self.keys.from(first).take_while(move |(key, _)| !is_behind(key, range))
     }
 
-    /// All histories, in order of key.
+    /// All histories in key order.
     pub(crate) fn all(&self) -> impl Iterator<Item = &(Bytes, KeyHistory)> {
         self.keys.from(&Bytes::new())
     }
 
-    /// How many keys in `range` existed as of revision `at`.
+    /// The number of keys in `range` at revision `at`.
     pub(crate) fn count(&self, range: KeyRange<'_>, at: i64) -> i64 {
-        self.count_within(range, at, usize::MAX).expect("there are not so many leaves")
+        self.count_within(range, at, usize::MAX).expect("leaf budget is unlimited")
     }
 
-    /// The same, unless more than so many leaves of the index have to be looked at for it.
+    /// Like `count`, but returns `None` rather than visit more than `leaves_max` leaves.
     pub(crate) fn count_within(&self, range: KeyRange<'_>, at: i64, leaves: usize) -> Option<i64> {
         match range {
             KeyRange::One(key) => Some(self.history(key).is_some_and(|history| history.counts_at(at)).into()),
@@ -83,8 +81,8 @@ impl Index {
         })
     }
 
-    /// Deletes every key in `range` that exists, in order, at the next sub-revisions from `at` on, until the budget is spent: one for
-    /// each key that is looked at. Returns how many there were, and the key to go on with, if there is more.
+    /// Deletes the live keys in `range` in order, at consecutive sub-revisions from `at`. Each visited key costs one unit of
+    /// `budget`. Returns the number deleted and, if unfinished, the key to resume from.
     pub(crate) fn delete(
         &mut self,
         range: KeyRange<'_>,
@@ -110,13 +108,13 @@ impl Index {
         (at.sub - first, next)
     }
 
-    /// Adds a key that is not there.
+    /// Inserts a key that is not in the index yet.
     pub(crate) fn add(&mut self, key: &[u8], history: KeyHistory) {
         self.keys.insert(&copy_key(key), history);
     }
 
-    /// Takes in a change from a snapshot, whose changes come in order. Returns the key as the index holds it; `None` if the change
-    /// cannot have happened. What a sweep would take is as good as what it would leave.
+    /// Restores a change from a snapshot, in revision order. Returns the index's copy of the key, or `None` if the change is
+    /// inconsistent with its history. Compacted but unswept changes are accepted.
     pub(crate) fn restore(&mut self, key: &Bytes, mark: KeyRevision, lease: i64, compacted: i64) -> Option<Bytes> {
         self.keys.edit(key, |leaf| {
             let fits =
@@ -125,8 +123,8 @@ impl Index {
         })
     }
 
-    /// Forgets what is not needed after a compaction at `compacted`, for keys from `from` to before `end`, until the budget is
-    /// spent: one for each change forgotten, or one for a key without any. Returns the key to go on with, if there is more.
+    /// Prunes the keys in `from..end` after a compaction at `compacted`. Each pruned change, or each key with nothing to prune,
+    /// costs one unit of `budget`. Returns the key to resume from, if unfinished.
     pub(crate) fn forget(
         &mut self,
         compacted: i64,
@@ -135,20 +133,21 @@ impl Index {
         budget: &mut usize,
         mut forgotten: impl FnMut(Revision),
     ) -> Option<Bytes> {
-        // A key that goes has not existed since the compaction, and nobody counts as of before that.
+        // Counts need no update: a removed key has not existed since the compaction, and earlier revisions are unreadable.
         self.walk(KeyRange::Span(from, end), &mut |_, history, _| {
             if *budget == 0 {
                 return ForgetOutcome::More;
             }
             let before = *budget;
             let left = history.forget(compacted, budget, &mut forgotten);
-            // Looking costs, too, but a budget of one must get somewhere.
+            // Charge for the visit only if nothing was pruned, so that a budget of one makes progress.
             *budget -= usize::from(*budget == before);
             left
         })
     }
 
-    /// Lets `visit` change each history in `range`, in order. It says whether the key stays, goes, or is the one to go on with later.
+    /// Calls `visit` on each history in `range`, in order. Its result keeps the key, removes it, or stops the walk and returns
+    /// the key to resume from.
     fn walk(
         &mut self,
         range: KeyRange<'_>,
@@ -181,7 +180,7 @@ impl Index {
     }
 }
 
-/// Adds a mark to the history of a key, which may be new.
+/// Appends a change to a key's history, creating the history if needed.
 fn enter(
     leaf: LeafMut<'_, Bytes, KeyHistory>,
     key: &Bytes,
@@ -203,7 +202,7 @@ fn enter(
     PutOutcome { key: key.clone(), mark, old_lease: core::mem::replace(&mut history.lease, lease) }
 }
 
-/// Whether a key that is not before a range is behind it.
+/// Whether `key`, which must not precede `range`, is past its end.
 fn is_behind(key: &Bytes, range: KeyRange<'_>) -> bool {
     match range {
         KeyRange::One(one) => key != one,
@@ -247,7 +246,7 @@ mod tests {
                 let past = main - chance.below((main - compacted) as u64 + 1) as i64;
                 for range in [KeyRange::Span(&first, Some(&second)), KeyRange::Span(&first, None), KeyRange::One(&first)] {
                     for at in [main, past] {
-                        assert_eq!(index.count(range, at), counted(&index, range, at), "{range:?} at {at} of {main}");
+                        assert_eq!(index.count(range, at), counted(&index, range, at), "{range:?} at revision {at}, current {main}");
                     }
                 }
             }
@@ -272,7 +271,7 @@ mod tests {
         let (first, end) = (key(10), key(90_010));
         let range = KeyRange::Span(&first, Some(&end));
         assert_eq!(index.count_within(range, newest, 2), Some(90_000));
-        // As of the past, those are looked at around which something came or went since.
+        // A count at a past revision also visits the leaves in which keys were created or deleted since.
         index.delete(KeyRange::One(&key(50_000)), Revision::new(newest + 1, 0), &mut 1, |_| {});
         assert_eq!((index.count_within(range, newest, 2), index.count_within(range, newest, 3)), (None, Some(90_000)));
         assert_eq!(index.count(range, newest + 1), 89_999);

@@ -8,20 +8,20 @@ use bytes::Bytes;
 use consensus::SmallMap;
 use core::ops::Bound;
 
-/// The longest life of a lease, in seconds (etcd's MaxLeaseTTL).
+/// Maximum lease TTL in seconds (etcd's MaxLeaseTTL).
 const MAX_TTL: i64 = 9_000_000_000;
 
 /// The TTL of a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StoredLeaseTtl {
-    /// What was granted, in seconds.
+    /// The granted TTL in seconds.
     pub ttl: i64,
-    /// What the last checkpoint left, in seconds; 0: no checkpoint yet.
+    /// The remaining TTL in seconds at the last checkpoint, or 0 without one.
     pub remaining_ttl: i64,
 }
 
 impl StoredLeaseTtl {
-    /// What a leader that begins to lead starts from, in seconds.
+    /// The TTL in seconds from which a new leader starts the timer.
     pub(crate) fn left(&self) -> i64 {
         if self.remaining_ttl > 0 { self.remaining_ttl } else { self.ttl }
     }
@@ -37,17 +37,17 @@ struct Lease {
 #[derive(Debug)]
 pub(crate) struct Leases {
     leases: BTreeMap<i64, Lease>,
-    /// For each snapshot in progress, what the leases that changed since it began were like: `None` if there was none.
+    /// For each snapshot in progress, the prior state of the leases changed since it started. `None` if the lease did not exist.
     before: SmallMap<u64, BTreeMap<i64, Option<StoredLeaseTtl>>>,
-    /// The leases that changed since the last flush; `None` if nobody flushes.
+    /// The leases changed since the last flush. `None` if dirty tracking is disabled.
     touched: Option<BTreeSet<i64>>,
-    /// The least that is granted, in seconds.
+    /// Minimum granted TTL in seconds.
     pub(crate) min_ttl: i64,
 }
 
 impl Default for Leases {
     fn default() -> Leases {
-        // One and a half of the default election timeout of one second, rounded up.
+        // 1.5 times the default election timeout of one second, rounded up.
         Leases { leases: BTreeMap::new(), before: SmallMap::new(), touched: None, min_ttl: 2 }
     }
 }
@@ -61,7 +61,7 @@ impl Leases {
         self.leases.get(&id).map(|lease| lease.terms)
     }
 
-    /// All leases, in order of id.
+    /// All leases, ordered by id.
     pub(crate) fn terms(&self) -> impl Iterator<Item = (i64, StoredLeaseTtl)> {
         self.leases.iter().map(|(&id, lease)| (id, lease.terms))
     }
@@ -70,7 +70,7 @@ impl Leases {
         self.leases.keys().copied()
     }
 
-    /// The keys that hang on a lease, in order.
+    /// The keys attached to a lease, in order.
     pub(crate) fn keys_of(&self, id: i64) -> impl Iterator<Item = &Bytes> {
         self.leases.get(&id).into_iter().flat_map(|lease| &lease.keys)
     }
@@ -86,7 +86,7 @@ impl Leases {
         })
     }
 
-    /// Makes a lease; returns how long it lives.
+    /// Creates a lease and returns its granted TTL.
     pub(crate) fn grant(&mut self, id: i64, ttl: i64) -> Result<i64, KeyspaceError> {
         if id == 0 {
             return Err(KeyspaceError::LeaseNotFound);
@@ -103,18 +103,18 @@ impl Leases {
         Ok(ttl)
     }
 
-    /// Takes the first key off a lease that is about to end.
+    /// Detaches and returns the first key of a lease being revoked.
     pub(crate) fn take_key(&mut self, id: i64) -> Option<Bytes> {
         self.leases.get_mut(&id)?.keys.pop_first()
     }
 
-    /// Ends a lease that has no keys any more.
+    /// Removes a lease whose keys have all been detached.
     pub(crate) fn end(&mut self, id: i64) {
         self.remember(id);
         self.leases.remove(&id);
     }
 
-    /// Notes how long a lease has left. A lease that is gone has nothing left to note.
+    /// Records a lease's remaining TTL. Ignores unknown leases.
     pub(crate) fn checkpoint(&mut self, id: i64, remaining_ttl: i64) {
         self.remember(id);
         if let Some(lease) = self.leases.get_mut(&id) {
@@ -123,7 +123,7 @@ impl Leases {
     }
 
     pub(crate) fn attach(&mut self, id: i64, key: Bytes) {
-        let lease = self.leases.get_mut(&id).expect("a key is attached only to a lease that was looked up");
+        let lease = self.leases.get_mut(&id).expect("lease was validated before attaching");
         lease.keys.insert(key);
     }
 
@@ -133,12 +133,12 @@ impl Leases {
         }
     }
 
-    /// From now on, what changes is remembered for the next flush.
+    /// Starts tracking changed leases for flushes.
     pub(crate) fn keep_account(&mut self) {
         self.touched = Some(BTreeSet::new());
     }
 
-    /// The leases that changed since this was last called, as rows; `None` for those that ended.
+    /// Takes the rows of the leases changed since the last call. `None` for revoked leases.
     pub(crate) fn take_touched(&mut self) -> Vec<(i64, Option<Bytes>)> {
         let touched = self.touched.as_mut().map(core::mem::take).unwrap_or_default();
         let row = |terms: StoredLeaseTtl| {
@@ -149,7 +149,7 @@ impl Leases {
         touched.into_iter().map(|id| (id, self.leases.get(&id).map(|lease| row(lease.terms)))).collect()
     }
 
-    /// Takes in a lease from a snapshot.
+    /// Restores a lease from a snapshot.
     pub(crate) fn restore(&mut self, id: i64, terms: StoredLeaseTtl) {
         if let Some(touched) = &mut self.touched {
             touched.insert(id);
@@ -157,7 +157,7 @@ impl Leases {
         self.leases.insert(id, Lease { terms, keys: BTreeSet::new() });
     }
 
-    /// From now on, what changes is remembered for `snapshot`.
+    /// Starts preserving the prior state of changed leases for `snapshot`.
     pub(crate) fn pin(&mut self, snapshot: u64) {
         self.before.insert(snapshot, BTreeMap::new());
     }

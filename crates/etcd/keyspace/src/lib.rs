@@ -1,21 +1,22 @@
-//! etcd's state machine, without IO.
+//! etcd's state machine, without I/O.
 //!
-//! A *key* has a history: each write makes a new *revision* of the store, and every revision stays readable until it is
-//! *compacted*. A transaction compares, then reads and writes at one revision. A *lease* takes the keys that hang on it along when it
-//! ends. Members, alarms and the cluster's version go through the same log and so are here, too.
+//! The store is multi-version: each write creates a new *revision*, which stays readable until it is *compacted*. A transaction
+//! compares, then reads and writes at one revision. Revoking a *lease* deletes its attached keys. Membership, alarms and the
+//! cluster version are replicated through the same log, so they also live here.
 //!
 //! ```text
-//!                      ┌ check ┐  request → refused, in etcd's words, before it costs anything
-//!   Command ──▶ apply ─┤ txn   ├─ write ─▶ index       key → its revisions, in memory
-//!                      │ …     │        ─▶ ValueStore  revision → what was written, behind a trait
+//!                      ┌ check ┐  rejects invalid requests early, with etcd's messages
+//!   Command ──▶ apply ─┤ txn   ├─ write ─▶ index       key → revisions, in memory
+//!                      │ …     │        ─▶ ValueStore  revision → change, behind a trait
 //!                      └ sweep ┘
 //!   Query   ──▶ read  ── view ── index, ValueStore
-//!   ReadView ─ the same over copies of both, on any thread
-//!   WatchDispatcher ── after each turn, beside the machine: new events for each watcher
+//!   ReadView ─ reads copy-on-write clones of both, on any thread
+//!   WatchDispatcher ── pulls new events for watchers after each loop iteration
 //! ```
 //!
-//! What is here is what etcd 3.5.16 does with the same log, down to the order of sub-revisions and of checks: members of both kinds
-//! must hold the same (compare [`Query::HashKv`]). Where etcd's own server would stop, this one goes on as its comments say.
+//! Given the same log, the behavior matches etcd 3.5.16, down to the order of sub-revisions and checks: Quorate and Go members
+//! must hold identical state (see [`Query::HashKv`]). Where etcd would crash, this implementation continues, as documented in
+//! each case.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -118,18 +119,18 @@ use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, Restore, 
 use core::convert::Infallible;
 use core::fmt;
 
-/// The term of the entries with which a cluster begins. Nobody is elected in it.
+/// The term of the bootstrap entries. It has no elected leader.
 const FIRST_TERM: u64 = 1;
 
 /// etcd's state machine.
 ///
-/// Invariants: the index holds a mark exactly where the values hold a change; `compacted <= revision`; a key that hangs on a
-/// lease is in that lease's set, and the lease exists.
+/// Invariants: the index and the value store contain the same revisions; `compacted <= revision`; if a key has a lease, that
+/// lease exists and lists the key.
 pub struct Keyspace<V = MemoryValues> {
     applied: Position,
-    /// The newest revision; 1 before the first write.
+    /// The current revision; 1 before the first write.
     revision: i64,
-    /// The last compaction: the first revision that can be read. -1 before the first, as in etcd.
+    /// The compaction revision, which is the oldest readable one. -1 before the first compaction, as in etcd.
     compacted: i64,
     index: Index,
     values: V,
@@ -140,28 +141,28 @@ pub struct Keyspace<V = MemoryValues> {
     cluster_version: Option<String>,
     downgrade: DowngradeState,
     auth: AuthStoreAndEvents,
-    /// A command that is applied in parts.
+    /// The command being applied incrementally.
     unfinished: Option<UnfinishedCommand>,
-    /// Answers that are not complete, by what holds back the sweep for them.
+    /// Incremental reads in progress, by pin id.
     unanswered: SmallMap<u64, RangeFetch>,
     tally: OperationCounts,
-    /// So many keys are deleted in one part.
+    /// Maximum number of keys deleted per step.
     keys_per_part: usize,
-    /// So many may still be deleted before the rest has to wait for the next part.
+    /// Remaining key budget of the current step.
     room: usize,
     /// See [`Keyspace::defer_reads_above`].
     undeferred_keys_max: usize,
-    /// What the current command has left of that.
+    /// The current command's remaining share of `inline_read_keys_max`.
     undeferred_keys_left: usize,
-    /// What a compaction left to do.
+    /// Pending garbage collection after a compaction.
     sweep: Option<Sweep>,
-    /// The last compaction that anything was swept up after, or may have been: of the revisions from here on everything is held.
+    /// The latest compaction revision whose sweep may have started. All changes from this revision on are still stored.
     swept: i64,
-    /// The checksum of the last compaction, while it is taken.
+    /// The hash of the latest compaction, while it is being computed.
     compaction_hash: Option<HashInProgress>,
-    /// Those of the compactions before, by revision.
+    /// Hashes of earlier compactions, in revision order.
     hashes: VecDeque<CompactionHash>,
-    /// Snapshots and checksums in progress, and where the last compaction was when each began.
+    /// For each snapshot or hash in progress, the compaction revision at its start, by pin id.
     pins: SmallMap<u64, i64>,
     next_pin: u64,
     #[cfg(feature = "mutants")]
@@ -169,7 +170,7 @@ pub struct Keyspace<V = MemoryValues> {
 }
 
 impl<V: ValueStore + Default> Keyspace<V> {
-    /// The empty store, as a new cluster begins.
+    /// Creates the empty keyspace of a new cluster.
     pub fn new() -> Keyspace<V> {
         Keyspace::with(V::default())
     }
@@ -182,7 +183,7 @@ impl<V: ValueStore + Default> Default for Keyspace<V> {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// The empty store, whose changes go into `values`.
+    /// Creates an empty keyspace backed by `values`.
     pub fn with(values: V) -> Keyspace<V> {
         let mut leases = Leases::default();
         if V::WRITES_BEHIND {
@@ -219,7 +220,7 @@ impl<V: ValueStore> Keyspace<V> {
         }
     }
 
-    /// The same machine over values of another kind, which hold the same.
+    /// Converts the value store to another type. The contents must stay the same.
     pub fn map_values<W: ValueStore>(self, map: impl FnOnce(V) -> W) -> Keyspace<W> {
         Keyspace {
             applied: self.applied,
@@ -252,57 +253,57 @@ impl<V: ValueStore> Keyspace<V> {
         }
     }
 
-    /// Where the changes are kept.
+    /// The value store.
     pub fn values(&self) -> &V {
         &self.values
     }
 
-    /// Where the changes are kept, for housekeeping: what they are is the machine's business alone.
+    /// The value store, for maintenance only. The caller must not alter its contents.
     pub fn values_mut(&mut self) -> &mut V {
         &mut self.values
     }
 
-    /// Sets the shortest life of a lease, in seconds: etcd's is one and a half election timeouts, rounded up (2 by default). A
-    /// setting, not a part of the state: it must be the same on all members, and is set anew after a restore.
+    /// Sets the minimum lease TTL in seconds. etcd uses 1.5 election timeouts, rounded up (2 by default). This setting is not
+    /// replicated: it must match on all members and be set again after a restore.
     pub fn set_min_lease_ttl(&mut self, seconds: i64) {
         self.leases.min_ttl = seconds;
     }
 
-    /// Tells this member how it keeps leases' clocks when it leads.
+    /// Configures the lease timers that this member runs as leader.
     pub fn set_lease_settings(&mut self, settings: LeaseFailoverSettings) {
         self.expiry.settings = settings;
     }
 
-    /// Sets how many keys are deleted in one part of a command ([`StateMachine::begin_apply`]), and so how many values are fetched in one part
-    /// of an answer. That changes nothing about the results.
+    /// Sets the number of keys deleted per step of a command ([`StateMachine::begin_apply`]), which also scales the number of
+    /// values fetched per step of a read. Does not affect results.
     pub fn set_keys_per_part(&mut self, keys: usize) {
         self.keys_per_part = keys.max(1);
         self.room = self.keys_per_part;
     }
 
-    /// From now on, a command that would read more than so many keys of spans in all answers with [`Answer::Deferred`].
+    /// Makes a command return [`KeyspaceResponse::Deferred`] if its range reads total more than `keys` keys.
     pub fn defer_reads_above(&mut self, keys: usize) {
         self.undeferred_keys_max = keys;
     }
 
-    /// Puts a known bug back: as a leader this member lets every lease begin anew.
+    /// Injects a bug for mutation testing: a new leader resets every lease to its full TTL.
     #[cfg(feature = "mutants")]
     pub fn begin_leases_whole(&mut self) {
         self.expiry.begins_whole = true;
     }
 
-    /// Puts a known bug back: values are fetched for answers that have none.
+    /// Injects a bug for mutation testing: values are fetched even if the response omits them.
     #[cfg(feature = "mutants")]
     pub fn fetch_all(&mut self) {
         self.fetches_all = true;
     }
 
-    /// Tells this member whether its notes of what leases have left are welcome: see [`LeaseFailoverSettings::checkpoints`].
+    /// Enables or disables lease checkpoints. See [`LeaseFailoverSettings::checkpoints`].
     pub fn keep_lease_checkpoints(&mut self, checkpoints: bool) {
         self.expiry.settings.checkpoints = checkpoints;
     }
 
-    /// Takes over from the machine that this one replaces what is not a part of the state: settings, and what was counted.
+    /// Copies settings and counters, which are not replicated, from the keyspace being replaced.
     pub fn succeed(&mut self, before: &Keyspace<V>) {
         self.leases.min_ttl = before.leases.min_ttl;
         self.expiry.settings = before.expiry.settings;
@@ -313,42 +314,42 @@ impl<V: ValueStore> Keyspace<V> {
         self.auth.succeed(&before.auth);
     }
 
-    /// Users, roles and whether rights are judged.
+    /// Users, roles, and whether auth is enabled.
     pub fn auth(&self) -> &AuthStore {
         &self.auth.store
     }
 
-    /// Whether an alarm is raised.
+    /// Whether any alarm is active.
     pub fn is_alarmed(&self) -> bool {
         self.alarms.raised().len() > 0
     }
 
-    /// The newest revision.
+    /// The current revision.
     pub fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// The members, in order of id.
+    /// The members, ordered by id.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &Member> {
         self.members.present()
     }
 
-    /// Whether a change of the members would be one, as [`StateMachine::apply`] will judge it.
+    /// Validates a membership change as [`StateMachine::apply`] would.
     pub fn check_member_change(&self, change: &MemberChange) -> Result<(), KeyspaceError> {
         self.members.validate(change)
     }
 
-    /// Each lease, with the time that it was granted for, in seconds.
+    /// The id and granted TTL, in seconds, of each lease.
     pub fn leases(&self) -> impl Iterator<Item = (i64, i64)> {
         self.leases.terms().map(|(id, terms)| (id, terms.ttl))
     }
 
-    /// About how many bytes the history takes.
+    /// Approximate size of the history in bytes.
     pub fn bytes(&self) -> u64 {
         self.values.bytes()
     }
 
-    /// Where the machine stands.
+    /// The current revisions, sizes, version and alarms.
     pub fn status(&self) -> Status {
         Status {
             revision: self.revision,
@@ -427,7 +428,7 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
     }
 
     fn configuration(&self) -> Option<Configuration> {
-        // A cluster begins with an entry for each founder: until all are applied the list is short.
+        // Bootstrap writes one entry per initial member, so the membership is incomplete until all are applied.
         (self.applied.epoch > FIRST_TERM).then(|| self.members.configuration())
     }
 
@@ -444,7 +445,7 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
             }
             Query::LeaseCounts => Ok(Answer::LeaseCounts(Box::new(self.expiry.tally))),
             Query::OperationCounts => Ok(Answer::OperationCounts(self.tally)),
-            // To look at a lease is no sign of life.
+            // An immutable read cannot renew a lease.
             Query::LeaseRenew { .. } => Ok(Answer::LeaseRenewal(Renewal::NotLeader)),
             Query::Leases => Ok(Answer::Leases { revision, ids: self.expiry.in_order(self.leases.ids()) }),
             Query::HashKv { revision } => self.hash_kv(revision).map(Answer::HashKv),
@@ -495,13 +496,13 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
     }
 
     fn deadline(&self) -> Instant {
-        // Signs of life wait for the command that is half done.
+        // Do not expire leases while keep-alives are blocked by a partially applied command.
         if self.is_unfinished() { Instant::NEVER } else { self.expiry.deadline() }
     }
 
     fn due(&mut self, now: Instant) -> Vec<Command> {
         let due = self.expiry.due(now, &self.leases);
-        // Nobody else may end every lease.
+        // Only root may revoke arbitrary leases.
         match auth::root(&self.auth.store) {
             Some(root) => due.into_iter().map(|command| Command::By(root.clone(), Box::new(command))).collect(),
             None => due,

@@ -1,21 +1,21 @@
-//! Answering queries. What holds many values is fetched in parts, with other work in between.
+//! Serves queries. Large results are fetched in steps, interleaved with other work.
 //!
-//! A change that was written never changes again. So an answer is that of the moment when its keys were found, however many commands are
-//! applied until it is complete. Only a sweep has to wait for it.
+//! Stored changes are immutable, so a result reflects the revision at which its keys were selected, however many commands are
+//! applied before it completes. Only sweeps have to wait.
 
 use crate::view::RangeFetch;
 use crate::{Answer, AnswerOrError, KeyValue, Keyspace, KeyspaceError, Query, ValueStore};
 use consensus::{LongQueryId, StateMachine};
 
-/// So many values are fetched at once: they may be large.
+/// Maximum number of values fetched per batch, since values may be large.
 pub(crate) const FETCHED_AT_ONCE: usize = 64;
 
-/// To fetch what a key holds takes as long as to delete so many keys …
+/// Cost of fetching one value, in units of one key deletion.
 const FETCHED: usize = 8;
-/// … and as often again for each so many bytes of the value.
+/// Value bytes per additional `FETCH_COST`.
 const VALUE_BYTES: usize = 8 << 10;
 
-/// What was fetched, as so many deleted keys.
+/// The cost of having fetched `kv`, in units of one key deletion.
 pub(crate) fn fetching_costs(kv: &KeyValue) -> usize {
     FETCHED * (1 + kv.value.len() / VALUE_BYTES)
 }
@@ -37,7 +37,7 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     pub(crate) fn continue_answer(&mut self, LongQueryId(pin): LongQueryId) -> Option<AnswerOrError> {
-        let found = self.unanswered.remove(&pin).expect("an answer was begun");
+        let found = self.unanswered.remove(&pin).expect("query is in progress");
         self.fetch(found, Some(pin)).ok()
     }
 
@@ -46,7 +46,7 @@ impl<V: ValueStore> Keyspace<V> {
         self.pins.remove(&pin);
     }
 
-    /// Fetches a part. `pin` holds the sweep back; an answer that is complete at once needs none.
+    /// Runs one fetch step. `pin` blocks sweeps, and is not needed if the first step completes the result.
     fn fetch(&mut self, mut found: RangeFetch, pin: Option<u64>) -> Result<AnswerOrError, LongQueryId> {
         if found.fetch(&self.values, &mut self.keys_per_part.clone()) {
             if let Some(pin) = pin {

@@ -5,24 +5,24 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, SmallMap, SmallSet};
 
-/// A member.
+/// A cluster member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Member {
-    /// Its id.
+    /// The member id.
     pub id: u64,
-    /// Its name; empty until it has started.
+    /// The member name. Empty until the member has started.
     pub name: String,
-    /// Where peers find it.
+    /// The advertised peer URLs.
     pub peer_urls: Vec<String>,
-    /// Where clients find it; empty until it has started.
+    /// The advertised client URLs. Empty until the member has started.
     pub client_urls: Vec<String>,
-    /// It receives the log but is never counted.
+    /// Whether the member receives the log without counting toward a quorum.
     pub is_learner: bool,
-    /// A learner that becomes a voter by itself as soon as it has caught up: it was added as a voter.
+    /// Whether this learner was added as a voter, and is promoted automatically once it catches up.
     pub becomes_voter: bool,
 }
 
-/// How many learners a cluster may have at a time (etcd 3.5's maxLearners).
+/// Maximum number of learners (etcd 3.5's maxLearners).
 const MAX_LEARNERS: usize = 1;
 
 /// The table of members.
@@ -41,7 +41,7 @@ impl Members {
         self.present.values()
     }
 
-    /// Who votes, and who only receives the log.
+    /// The voters and learners.
     pub(crate) fn configuration(&self) -> Configuration {
         let ids = |learners| self.present().filter(move |member| member.is_learner == learners).map(|member| NodeId(member.id));
         Configuration { learners: ids(true).collect(), ..Configuration::of(ids(false)) }
@@ -55,8 +55,8 @@ impl Members {
         MembersAnswer { members: self.present().cloned().collect(), removed: self.removed.iter().copied().collect() }
     }
 
-    /// Carries out a change, or says why it is none. All members must judge alike, Go's included, or their configurations part:
-    /// this is etcd 3.5's ValidateConfigurationChange, in its order.
+    /// Validates and applies a change. All members, including Go members, must agree or their configurations diverge, so the
+    /// checks and their order follow etcd 3.5's ValidateConfigurationChange.
     pub(crate) fn change(&mut self, change: MemberChange) -> Result<(), KeyspaceError> {
         self.validate(&change)?;
         match change {
@@ -68,8 +68,8 @@ impl Members {
                     (member.is_learner, member.becomes_voter) = (false, false);
                 }
             }
-            // The entries of etcd's own members say of a learner that it is none. That promotes nobody (etcd 3.5.31): the protocol of a Go
-            // member goes on to count it as a learner, and members that count differently lose entries.
+            // Go members log `is_learner: false` even for a learner. This is not a promotion (etcd 3.5.31): their Raft layer
+            // still treats it as a learner, and disagreeing on the voters can lose entries.
             MemberChange::Update { id, peer_urls, is_learner: _ } => {
                 if let Some(member) = self.present.get_mut(&id) {
                     member.peer_urls = peer_urls;
@@ -83,7 +83,6 @@ impl Members {
         Ok(())
     }
 
-    /// Why a change would not be one.
     pub(crate) fn validate(&self, change: &MemberChange) -> Result<(), KeyspaceError> {
         let id = change.member();
         if self.removed.contains(&id) {
@@ -110,8 +109,8 @@ impl Members {
         }
     }
 
-    /// A member says its name and where clients find it. Of a removed member this is too late and means nothing. Of a stranger it
-    /// cannot be: etcd's server would stop; here it means nothing, too.
+    /// Publishes a member's name and client URLs. Ignored for a removed member, and also for an unknown one, which should not
+    /// occur and would crash etcd.
     pub(crate) fn set_attributes(&mut self, id: u64, name: String, client_urls: Vec<String>) {
         if let Some(member) = self.present.get_mut(&id) {
             member.name = name;

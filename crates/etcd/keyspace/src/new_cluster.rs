@@ -6,8 +6,8 @@ use crate::{CompactRequest, DowngradeState, Keyspace, KeyspaceError, Member, Val
 use consensus::{Position, SmallSet};
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Makes this the beginning of a cluster of these members, whose log goes on after `beginning`. What clients have written stays: keys,
-    /// revisions and leases, and the alarms. What the old members agreed on about themselves goes.
+    /// Re-bootstraps the keyspace with new members, whose log continues after `position`. Keeps keys, revisions, leases and
+    /// alarms. Resets the membership, cluster version and downgrade state.
     pub fn refound(&mut self, beginning: Position, members: impl IntoIterator<Item = Member>) {
         self.applied = beginning;
         self.members = Members::from_parts(members, SmallSet::new());
@@ -15,17 +15,17 @@ impl<V: ValueStore> Keyspace<V> {
         self.downgrade = DowngradeState::default();
     }
 
-    /// Raises the newest revision by `by`, and compacts at it. Otherwise clients that have seen later revisions would wait for revisions that they
-    /// consider old. Now a watch that resumes from there learns that it has missed events.
+    /// Increases the revision by `amount` and compacts at the result. Otherwise, clients that saw revisions newer than the
+    /// restored state would treat new ones as old. A resumed watch now learns that it missed events.
     ///
     /// # Errors
     ///
-    /// There are no revisions that far.
+    /// Fails if the resulting revision is out of range.
     pub fn skip_revisions(&mut self, by: i64) -> Result<(), KeyspaceError> {
         let revision = self.revision.checked_add(by).filter(|revision| (self.revision..=MAX_COUNT).contains(revision));
         self.revision = revision.ok_or(KeyspaceError::FutureRevision)?;
         match self.compact(CompactRequest { revision: self.revision, physical: false }) {
-            // Everything up to here was compacted before.
+            // Already compacted at this revision.
             Err(KeyspaceError::Compacted) => Ok(()),
             done => done,
         }

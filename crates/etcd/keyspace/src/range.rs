@@ -2,25 +2,25 @@
 
 use bytes::Bytes;
 
-/// A range of keys, as etcd's requests spell it with `key` and `range_end`:
+/// A key range, as etcd's requests encode it in `key` and `range_end`:
 ///
-/// | range_end | means                          |
-/// |-----------|--------------------------------|
-/// | empty     | the key alone                  |
-/// | `"\0"`    | the key and all that follow it |
-/// | else      | from the key to before the end |
+/// | `range_end` | Meaning                  |
+/// |-------------|--------------------------|
+/// | empty       | only `key`               |
+/// | `"\0"`      | `key` and all later keys |
+/// | otherwise   | `[key, range_end)`       |
 ///
-/// So `key = "\0"`, `range_end = "\0"` means all keys.
+/// Thus `key = "\0"` with `range_end = "\0"` selects all keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyRange<'a> {
     /// One key.
     One(&'a Bytes),
-    /// From the first, included, to the second, excluded; to the end of all keys if there is no second.
+    /// An inclusive start and an exclusive end. `None` means unbounded.
     Span(&'a Bytes, Option<&'a Bytes>),
 }
 
 impl<'a> KeyRange<'a> {
-    /// The range that `key` and `range_end` spell.
+    /// Interprets a request's `key` and `range_end`.
     pub fn new(key: &'a Bytes, range_end: &'a Bytes) -> KeyRange<'a> {
         match &range_end[..] {
             b"" => KeyRange::One(key),

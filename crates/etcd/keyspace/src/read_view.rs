@@ -1,7 +1,7 @@
-//! A point-in-time view of the keys. Any thread can read it while the machine continues.
+//! A point-in-time view of the keys, readable on any thread while the state machine keeps applying commands.
 //!
-//! A view shares index and values with the machine, which copies what it changes. So a view needs no lock and holds no sweep back. It keeps
-//! memory and pages of the data file from being used again, and should not be held for long.
+//! A view shares the index and values copy-on-write, so it needs no lock and does not block sweeps. It prevents the reuse of
+//! memory and data file pages, so it should be short-lived.
 
 mod listed;
 mod pieces;
@@ -19,7 +19,7 @@ use alloc::sync::Arc;
 use consensus::Position;
 use core::fmt;
 
-/// A point-in-time view of the keys. Check [`ReadView::is_whole`] after each read: if it is false, the answer must be discarded.
+/// A point-in-time view of the keys. Check [`ReadView::is_intact`] after each read, and discard the result if it is false.
 pub struct ReadView<V> {
     index: Index,
     values: V,
@@ -32,7 +32,7 @@ pub struct ReadView<V> {
 }
 
 impl<V: FreezableValueStore> Keyspace<V> {
-    /// The keys as they are now. Of a command that is half done it shows nothing.
+    /// A view of the current revision. A partially applied command is not visible.
     pub fn read_view(&self) -> ReadView<V::Frozen> {
         ReadView {
             index: self.index.clone(),
@@ -46,8 +46,8 @@ impl<V: FreezableValueStore> Keyspace<V> {
         }
     }
 
-    /// The view for the [`crate::DeferredAnswer`]s since the last sweep. A compaction may have come right after their commands, so this view
-    /// also has what is compacted and not swept up yet.
+    /// The view for [`crate::DeferredResponse`]s created since the last sweep. A compaction may have followed their commands, so
+    /// it includes compacted revisions that are not swept yet.
     pub fn unswept_view(&self) -> ReadView<V::Frozen> {
         ReadView { compacted: self.swept, ..self.read_view() }
     }
@@ -60,29 +60,29 @@ impl<V> fmt::Debug for ReadView<V> {
 }
 
 impl Query {
-    /// Whether a view can answer it.
+    /// Whether a read view can serve this query.
     pub fn is_about_keys(&self) -> bool {
         matches!(self.asked(), Query::Range(_) | Query::Txn(_))
     }
 }
 
 impl<V: ReadValues> ReadView<V> {
-    /// The last entry that it shows.
+    /// The last entry visible in this view.
     pub fn applied(&self) -> Position {
         self.applied
     }
 
-    /// Its newest revision.
+    /// The latest revision visible in this view.
     pub fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Whether everything could be read so far.
+    /// Whether all value store reads so far have succeeded.
     pub fn is_whole(&self) -> bool {
         self.values.is_whole()
     }
 
-    /// Answers a query about keys, as the machine would have.
+    /// Serves a range or read-only transaction, with the same result as the state machine.
     pub fn read(&self, query: &Query) -> AnswerOrError {
         self.read_from(&self.values, query)
     }
@@ -91,16 +91,16 @@ impl<V: ReadValues> ReadView<V> {
         match self.judge(query)? {
             Query::Range(request) => self.view_of(values).range(request).map(Answer::Range),
             Query::Txn(request) => self.view_of(values).txn(request).map(Answer::Txn),
-            _ => Err(KeyspaceError::Unsupported("a query of a view that is not about keys".into())),
+            _ => Err(KeyspaceError::Unsupported("a non-KV query on a read view".into())),
         }
     }
 
-    /// Goes on with a checksum that the machine has begun, for about so many keys or rows. Returns it when it is complete.
+    /// Advances a hash by about `budget` keys or rows. Returns the hash once it is complete.
     pub fn hash_step(&self, hashing: &mut HashInProgress, mut budget: usize) -> Option<HashKv> {
         self.view().hash_on(hashing, &mut budget)
     }
 
-    /// What is asked, if its caller may know that. No query about keys depends on leases.
+    /// Checks the caller's permissions and returns the unwrapped query. KV queries never depend on leases.
     fn judge<'q>(&self, query: &'q Query) -> Result<&'q Query, KeyspaceError> {
         let Query::By { user, revision, query } = query else { return Ok(query) };
         self.auth.judge_query(&Leases::default(), user, *revision, query)?;

@@ -3,41 +3,41 @@
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A request to read keys. The fields are those of etcd's RangeRequest; their zero values mean the same.
+/// A request to read keys. Fields and zero values match etcd's RangeRequest.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RangeRequest {
-    /// The key, or the first of the range.
+    /// The key, or the start of the range.
     pub key: Bytes,
-    /// Where the range ends; see [`crate::KeyRange`].
+    /// The end of the range; see [`crate::KeyRange`].
     pub range_end: Bytes,
-    /// At most so many keys; 0 and less: all.
+    /// Maximum number of keys to return. Unlimited if 0 or negative.
     pub limit: i64,
-    /// As of this revision; 0 and less: now.
+    /// The revision to read at. The current one if 0 or negative.
     pub revision: i64,
-    /// In which order.
+    /// The sort direction.
     pub sort_order: SortOrder,
-    /// Ordered by what.
+    /// The field to sort by.
     pub sort_target: SortTarget,
-    /// A local read will do. The machine does not look at it; who routes requests does.
+    /// Allow a local, possibly stale read. Used for request routing; the state machine ignores it.
     pub serializable: bool,
-    /// Leave the values out.
+    /// Omit the values.
     pub keys_only: bool,
-    /// Only count.
+    /// Return only the count.
     pub count_only: bool,
-    /// Leave out what was changed before; 0: no such bound.
+    /// Lower bound on the mod revision, or 0 for none.
     pub min_mod_revision: i64,
-    /// Leave out what was changed after; 0: no such bound.
+    /// Upper bound on the mod revision, or 0 for none.
     pub max_mod_revision: i64,
-    /// Leave out what was created before; 0: no such bound.
+    /// Lower bound on the create revision, or 0 for none.
     pub min_create_revision: i64,
-    /// Leave out what was created after; 0: no such bound.
+    /// Upper bound on the create revision, or 0 for none.
     pub max_create_revision: i64,
 }
 
 /// The sort order of a range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum SortOrder {
-    /// By key; if the target is something else, ascending by that.
+    /// Key order, or ascending if the sort target is not the key.
     #[default]
     None,
     /// Lowest first.
@@ -52,11 +52,11 @@ pub enum SortTarget {
     /// The key.
     #[default]
     Key,
-    /// How often the key was written since its creation.
+    /// The key's version.
     Version,
-    /// When it was created.
+    /// The create revision.
     Create,
-    /// When it was last changed.
+    /// The mod revision.
     Mod,
     /// The value.
     Value,
@@ -67,66 +67,65 @@ pub enum SortTarget {
 pub struct PutRequest {
     /// The key.
     pub key: Bytes,
-    /// Its new value.
+    /// The new value.
     pub value: Bytes,
-    /// The lease to attach it to; 0: none.
+    /// The lease to attach, or 0 for none.
     pub lease: i64,
-    /// Answer with what was there before.
+    /// Return the previous key-value pair.
     pub prev_kv: bool,
-    /// Keep the value that is there.
+    /// Keep the current value.
     pub ignore_value: bool,
-    /// Keep the lease that is there.
+    /// Keep the current lease.
     pub ignore_lease: bool,
 }
 
 /// Deletes one key or a range.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DeleteRangeRequest {
-    /// The key, or the first of the range.
+    /// The key, or the start of the range.
     pub key: Bytes,
-    /// Where the range ends; see [`crate::KeyRange`].
+    /// The end of the range; see [`crate::KeyRange`].
     pub range_end: Bytes,
-    /// Answer with what was there before.
+    /// Return the deleted key-value pairs.
     pub prev_kv: bool,
 }
 
-/// If all comparisons hold, does `success`, else `failure`; all of it at one revision.
+/// Runs `success` if all comparisons hold, otherwise `failure`, in a single revision.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct TxnRequest {
-    /// What must hold. Nothing to compare holds.
+    /// The conditions. An empty list succeeds.
     pub compare: Vec<Compare>,
-    /// Done, in order, if it does.
+    /// Operations to run in order if all conditions hold.
     pub success: Vec<Op>,
-    /// Done, in order, if it does not.
+    /// Operations to run in order otherwise.
     pub failure: Vec<Op>,
 }
 
-/// One step of a transaction.
+/// One operation in a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Op {
-    /// Reads.
+    /// Reads a key or range.
     Range(RangeRequest),
-    /// Writes.
+    /// Writes a key.
     Put(PutRequest),
-    /// Deletes.
+    /// Deletes a key or range.
     DeleteRange(DeleteRangeRequest),
-    /// A transaction within. All comparisons, of every level, see the state before the first step.
+    /// A nested transaction. Comparisons at every level see the state before the first operation.
     Txn(TxnRequest),
-    /// An operation that says nothing. Refused by [`crate::check_txn`]; in a log it does nothing.
+    /// An operation with no request set. Rejected by [`crate::check_txn`], and a no-op if found in the log.
     Empty,
 }
 
 /// A comparison.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Compare {
-    /// The key, or the first of a range, all keys of which must compare so.
+    /// The key, or the start of a range in which every key must satisfy the comparison.
     pub key: Bytes,
-    /// Where the range ends; see [`crate::KeyRange`].
+    /// The end of the range; see [`crate::KeyRange`].
     pub range_end: Bytes,
-    /// How the key's property (left) and the operand (right) must relate.
+    /// The operator, with the key's field on the left and the operand on the right.
     pub relation: CompareOperator,
-    /// Which property, and the operand. A client that names one property and sends the operand of another compares with zero or
-    /// the empty value.
+    /// The field and the operand. If a client sends the operand of a different field, zero or the empty value is used.
     pub operand: CompareFieldAndValue,
 }
 
@@ -141,24 +140,24 @@ pub enum CompareOperator {
     Less,
     /// !=
     NotEqual,
-    /// A number that the protocol does not define: it always holds, as in etcd.
+    /// An unknown protobuf enum value. Always true, as in etcd.
     Undefined(i32),
 }
 
-/// The property that is compared, with what it is compared to.
+/// The field to compare, with its operand.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CompareFieldAndValue {
-    /// How often the key was written since its creation; 0 if there is none.
+    /// The version; 0 if the key does not exist.
     Version(i64),
-    /// When it was created; 0 if there is none.
+    /// The create revision; 0 if the key does not exist.
     Create(i64),
-    /// When it was last changed; 0 if there is none.
+    /// The mod revision; 0 if the key does not exist.
     Mod(i64),
-    /// Its value. A key that does not exist compares with no value, not even by `!=`.
+    /// The value. Every comparison fails for a missing key, even `!=`.
     Value(Bytes),
-    /// Its lease; 0 if there is none.
+    /// The lease id, or 0 for none.
     Lease(i64),
-    /// A number that the protocol does not define: it compares as equal, as in etcd.
+    /// An unknown protobuf enum value. Compares as equal, as in etcd.
     Undefined(i32),
 }
 
@@ -167,18 +166,18 @@ pub enum CompareFieldAndValue {
 pub struct CompactRequest {
     /// The first revision that stays readable.
     pub revision: i64,
-    /// Answer only when the space is free. The machine does not look at it; see [`crate::Keyspace::sweep`].
+    /// Respond only after the space is freed. The state machine ignores this flag; see [`crate::Keyspace::sweep`].
     pub physical: bool,
 }
 
 impl TxnRequest {
-    /// Whether it can be answered without the log: nothing but ranges. A nested transaction goes through the log even if it only
-    /// reads, as in etcd.
+    /// Whether the transaction contains only ranges and can bypass the log. As in etcd, a nested transaction goes through the log
+    /// even if it only reads.
     pub fn is_read_only(&self) -> bool {
         self.ops().all(|op| matches!(op, Op::Range(_)))
     }
 
-    /// Whether a read-only transaction may be answered locally: all its ranges say so.
+    /// Whether all operations are serializable ranges, so the transaction can be served locally.
     pub fn is_serializable(&self) -> bool {
         self.ops().all(|op| matches!(op, Op::Range(range) if range.serializable))
     }

@@ -1,7 +1,7 @@
 //! Restores a keyspace from a snapshot. See [`crate::snapshot`] for the layout.
 //!
-//! The bytes come from a disk or a peer, so nothing in them is believed: every length is met by bytes that have arrived before
-//! memory is taken for it, and a history that could not have happened is refused.
+//! The input comes from disk or a peer and is untrusted. Memory is allocated only for bytes actually received, and inconsistent
+//! histories are rejected.
 
 use crate::alarms::{AlarmRestriction, Alarms};
 use crate::auth::frames;
@@ -16,12 +16,11 @@ use alloc::vec::Vec;
 use bytes::{Buf, Bytes};
 use consensus::{Position, RestoreError, SmallSet};
 
-/// Revisions and versions are counted on from what is restored; this leaves room.
+/// Maximum restored revision or version. Leaves headroom for further increments.
 pub(crate) const MAX_COUNT: i64 = i64::MAX / 2;
 
 impl<V: ValueStore> Keyspace<V> {
-    /// The machine that a snapshot holds, from its pieces in order (their borders may have moved). Its changes go into `values`, one
-    /// by one.
+    /// Restores a keyspace from a snapshot's chunks, which may be split at any boundary. Changes are streamed into `values`.
     pub fn restore_into(values: V, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Keyspace<V>, RestoreError> {
         let mut source = ChunkReader::begin(chunks)?;
         let (head, mut frame, mut before) = SnapshotHead::read(&mut source)?;
@@ -30,10 +29,10 @@ impl<V: ValueStore> Keyspace<V> {
         let mut restoring = RestoreInProgress { keyspace, last_lease: None, next: Revision::default() };
         let mut last_kind = kind::LEASE;
         loop {
-            // The three kinds that tell the history may alternate.
+            // The three kinds of history frame may be interleaved.
             let stage = frame.kind.clamp(kind::HEADER, kind::PUT);
             if stage < last_kind {
-                return Err(expected(frame.offset, "frames in their order"));
+                return Err(expected(frame.offset, "frames ordered by kind"));
             }
             last_kind = stage;
             match frame.kind {
@@ -43,18 +42,18 @@ impl<V: ValueStore> Keyspace<V> {
                 kind::REACHED => restoring.advance(&mut frame)?,
                 kind::END => {
                     if frame.u32()? != before {
-                        return Err(expected(frame.offset, "the checksum of what came before"));
+                        return Err(expected(frame.offset, "a matching checksum"));
                     }
                     frame.end()?;
                     if !source.is_at_end() {
-                        return Err(expected(source.offset, "nothing more"));
+                        return Err(expected(source.offset, "no trailing data"));
                     }
                     let RestoreInProgress { mut keyspace, .. } = restoring;
                     let attached = keyspace.attach_keys();
-                    attached.map_err(|()| expected(source.offset, "every lease that a key is attached to"))?;
+                    attached.map_err(|()| expected(source.offset, "every attached lease to exist"))?;
                     return Ok(keyspace);
                 }
-                _ => return Err(expected(frame.offset, "a known kind of frame")),
+                _ => return Err(expected(frame.offset, "a known frame kind")),
             }
             frame.end()?;
             before = source.checksum.value();
@@ -63,20 +62,20 @@ impl<V: ValueStore> Keyspace<V> {
     }
 }
 
-/// The beginning of a snapshot: everything in it that is small.
+/// The metadata at the start of a snapshot.
 #[derive(Debug)]
 pub struct SnapshotHead {
-    /// The last entry whose effect the snapshot holds.
+    /// The last entry included in the snapshot.
     pub applied: Position,
-    /// The newest revision.
+    /// The current revision.
     pub revision: i64,
-    /// The last compaction.
+    /// The compaction revision.
     pub compacted: i64,
-    /// The members, in order of id.
+    /// The members, ordered by id.
     pub members: Vec<Member>,
-    /// Those that were removed.
+    /// The ids of removed members.
     pub removed: SmallSet<u64>,
-    /// The version that all members speak, once it is agreed.
+    /// The cluster version, once agreed.
     pub cluster_version: Option<String>,
     /// Users and roles.
     pub auth: AuthStore,
@@ -86,29 +85,29 @@ pub struct SnapshotHead {
 }
 
 impl SnapshotHead {
-    /// The beginning of a snapshot of a store that has no members yet.
+    /// Creates a head with no members.
     pub fn new(applied: Position, revision: i64, compacted: i64, alarms: SmallSet<Alarm>) -> SnapshotHead {
         let guard = AlarmRestriction::after_a_start(&alarms);
         let (members, removed, downgrade, cluster_version, auth) = Default::default();
         SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth }
     }
 
-    /// The alarms that are raised.
+    /// The active alarms.
     pub fn alarms(&self) -> impl Iterator<Item = &Alarm> {
         self.alarms.iter()
     }
 
-    /// Reads a head that stands alone.
+    /// Decodes a standalone head.
     pub fn decode(bytes: &Bytes) -> Result<SnapshotHead, RestoreError> {
-        // A frame of another kind ends it.
+        // Append an end frame to terminate the head.
         let mut chunks = [bytes.clone(), Bytes::from_static(&[kind::END, 0, 0, 0, 0])].into_iter();
         let mut source = ChunkReader::begin(&mut chunks)?;
         let (head, end, _) = SnapshotHead::read(&mut source)?;
-        end.check(end.offset == bytes.len() as u64 && source.is_at_end(), "nothing more")?;
+        end.check(end.offset == bytes.len() as u64 && source.is_at_end(), "no trailing data")?;
         Ok(head)
     }
 
-    /// Reads the head, the first frame after it, and the checksum of what came before that.
+    /// Returns the head, the next frame, and the checksum of all bytes before that frame.
     fn read(source: &mut ChunkReader<'_>) -> Result<(SnapshotHead, Frame, u32), RestoreError> {
         let mut header = source.frame()?;
         if header.kind != kind::HEADER {
@@ -122,7 +121,7 @@ impl SnapshotHead {
             let mut frame = source.frame()?;
             let place = kind::place(frame.kind);
             if place <= kind::HEADER || place < last_place {
-                return Err(expected(frame.offset, "frames in their order"));
+                return Err(expected(frame.offset, "frames ordered by kind"));
             }
             last_place = place;
             match frame.kind {
@@ -140,13 +139,13 @@ impl SnapshotHead {
         let applied = Position::new(header.u64()?, header.u64()?);
         let revision = header.i64()?;
         let compacted = header.i64()?;
-        header.check((1..=MAX_COUNT).contains(&revision), "a revision")?;
-        header.check((-1..=revision).contains(&compacted), "a compaction in the past")?;
+        header.check((1..=MAX_COUNT).contains(&revision), "a revision within range")?;
+        header.check((-1..=revision).contains(&compacted), "a compaction revision between -1 and the current revision")?;
         let guard = match header.u8()? {
             0 => AlarmRestriction::Open,
             1 => AlarmRestriction::Capped,
             2 => AlarmRestriction::Corrupt,
-            _ => return Err(expected(header.offset, "a guard")),
+            _ => return Err(expected(header.offset, "a valid alarm restriction")),
         };
         let downgrade = DowngradeState { enabled: header.flag()?, version: header.string()? };
         let cluster_version = Some(header.string()?).filter(|version| !version.is_empty());
@@ -156,12 +155,12 @@ impl SnapshotHead {
 
     fn member(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let id = frame.u64()?;
-        frame.check(self.members.last().is_none_or(|last| last.id < id), "members in order")?;
+        frame.check(self.members.last().is_none_or(|last| last.id < id), "members sorted by id")?;
         let (is_learner, becomes_voter) = match frame.u8()? {
             0 => (false, false),
             1 => (true, false),
             2 => (true, true),
-            _ => return Err(expected(frame.offset, "a voter or a learner")),
+            _ => return Err(expected(frame.offset, "a valid member role")),
         };
         let name = frame.string()?;
         let (peer_urls, client_urls) = (frame.strings()?, frame.strings()?);
@@ -171,8 +170,8 @@ impl SnapshotHead {
 
     fn removed(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let id = frame.u64()?;
-        frame.check(self.removed.last().is_none_or(|&last| last < id), "removed members in order")?;
-        frame.check(self.members.binary_search_by_key(&id, |member| member.id).is_err(), "a member that is gone")?;
+        frame.check(self.removed.last().is_none_or(|&last| last < id), "removed members sorted by id")?;
+        frame.check(self.members.binary_search_by_key(&id, |member| member.id).is_err(), "a removed id that is not a current member")?;
         self.removed.insert(id);
         Ok(())
     }
@@ -180,9 +179,9 @@ impl SnapshotHead {
     fn alarm(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let number = frame.u8()?;
         let known = [AlarmKind::NoSpace, AlarmKind::Corrupt].into_iter().find(|&kind| alarm_number(kind) == number);
-        let Some(alarm) = known else { return Err(expected(frame.offset, "an alarm")) };
+        let Some(alarm) = known else { return Err(expected(frame.offset, "a valid alarm kind")) };
         let alarm = Alarm { alarm, member: frame.u64()? };
-        frame.check(self.alarms.last().is_none_or(|&last| last < alarm), "alarms in order")?;
+        frame.check(self.alarms.last().is_none_or(|&last| last < alarm), "sorted alarms")?;
         self.alarms.insert(alarm);
         Ok(())
     }
@@ -202,14 +201,14 @@ impl SnapshotHead {
 struct RestoreInProgress<V> {
     keyspace: Keyspace<V>,
     last_lease: Option<i64>,
-    /// No change before this one may follow.
+    /// Lower bound on the revision of the next change.
     next: Revision,
 }
 
 impl<V: ValueStore> RestoreInProgress<V> {
     fn lease(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let id = frame.i64()?;
-        frame.check(id != 0 && self.last_lease.is_none_or(|last| last < id), "leases in order")?;
+        frame.check(id != 0 && self.last_lease.is_none_or(|last| last < id), "nonzero lease ids in ascending order")?;
         self.last_lease = Some(id);
         self.keyspace.leases.restore(id, StoredLeaseTtl { ttl: frame.i64()?, remaining_ttl: frame.i64()? });
         Ok(())
@@ -218,8 +217,8 @@ impl<V: ValueStore> RestoreInProgress<V> {
     fn put(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let at = self.revision(frame)?;
         let mark = KeyRevision { at, created: frame.i64()?, version: frame.i64()? };
-        frame.check((1..=at.main).contains(&mark.created), "a creation in the past")?;
-        frame.check((1..=MAX_COUNT).contains(&mark.version), "a version")?;
+        frame.check((1..=at.main).contains(&mark.created), "a create revision between 1 and the mod revision")?;
+        frame.check((1..=MAX_COUNT).contains(&mark.version), "a key version within range")?;
         let lease = frame.i64()?;
         let key = self.change(frame, mark, lease)?;
         let value = Bytes::copy_from_slice(&frame.bytes()?);
@@ -236,12 +235,12 @@ impl<V: ValueStore> RestoreInProgress<V> {
         Ok(())
     }
 
-    /// Reads the key that follows and enters the change into the index.
+    /// Reads the key from `frame` and adds the change to the index.
     fn change(&mut self, frame: &mut Frame, mark: KeyRevision, lease: i64) -> Result<Bytes, RestoreError> {
         let key = frame.bytes()?;
         let entered = self.keyspace.index.restore(&key, mark, lease, self.keyspace.compacted);
         self.next = Revision::new(mark.at.main, mark.at.sub + 1);
-        entered.ok_or_else(|| expected(frame.offset, "a change that fits the history of its key"))
+        entered.ok_or_else(|| expected(frame.offset, "a change consistent with the key's history"))
     }
 
     fn advance(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
@@ -252,7 +251,7 @@ impl<V: ValueStore> RestoreInProgress<V> {
     fn revision(&self, frame: &mut Frame) -> Result<Revision, RestoreError> {
         let at = Revision::new(frame.i64()?, frame.i64()?);
         let possible = (1..=self.keyspace.revision).contains(&at.main) && (0..MAX_COUNT).contains(&at.sub);
-        frame.check(possible && at >= self.next, "the next revision")?;
+        frame.check(possible && at >= self.next, "an increasing revision within range")?;
         Ok(at)
     }
 }
@@ -289,7 +288,7 @@ impl<'a> ChunkReader<'a> {
         Ok(self.take(4)?.get_u32_le())
     }
 
-    /// The next `length` bytes. Whatever `length` says, no more memory is taken than bytes have come.
+    /// Reads `length` bytes. Allocates only as data arrives, since `length` is untrusted.
     fn take(&mut self, length: usize) -> Result<Bytes, RestoreError> {
         let mut gathered = Vec::new();
         let taken = loop {

@@ -8,19 +8,19 @@ use core::fmt;
 /// and count it from 1, the revision of the empty store; the first write makes revision 2. Signed, as in etcd's API.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Revision {
-    /// The write.
+    /// The revision of the write, as clients see it.
     pub main: i64,
-    /// The change within it, from 0.
+    /// The zero-based index of the change within the write.
     pub sub: i64,
 }
 
 impl Revision {
-    /// The change `sub` of the write `main`.
+    /// Creates a revision from its components.
     pub const fn new(main: i64, sub: i64) -> Revision {
         Revision { main, sub }
     }
 
-    /// After all changes of the write `main`.
+    /// An upper bound for all sub-revisions of `main`.
     pub(crate) const fn end_of(main: i64) -> Revision {
         Revision { main, sub: i64::MAX }
     }

@@ -1,16 +1,16 @@
-//! Changes and leases as rows of a data file.
+//! Encodes changes and leases as rows of a data file.
 //!
 //! ```text
-//!   change     kind u8, then what follows the revision in a snapshot's frame of that kind
-//!   mark       kind u8; of a put: created, version, lease as varints; then the key to the end
-//!   lease      what follows the id in a snapshot's frame
-//!   head       the beginning of a snapshot: everything up to the first lease
+//!   change     kind u8, then the snapshot frame's payload without the revision
+//!   mark       kind u8; for a put: created, version, lease as varints; then the key
+//!   lease      the snapshot frame's payload without the id
+//!   head       the start of a snapshot, up to the first lease
 //! ```
 //!
-//! A mark is what the index must know of a change, so that a start reads no values. The rows of a file, put together, make a snapshot:
-//! the head, leases ([`lease_frame`]), changes ([`change_frame`]), the end ([`snapshot_end`]).
+//! A *mark* is the index row of a change. It lets startup rebuild the index without reading values. A snapshot can be assembled
+//! from a file's rows: the head, leases ([`lease_frame`]), changes ([`change_frame`]) and the end frame ([`snapshot_end`]).
 //!
-//! Rows carry no checksum: the storage layer adds its own. A row that cannot be decoded gives `None`.
+//! Rows have no checksum, because the storage layer adds one. Decoders return `None` for a malformed row.
 
 use crate::history::KeyRevision;
 use crate::leases::StoredLeaseTtl;
@@ -20,7 +20,7 @@ use crate::{KeyChange, KeyValue, Revision};
 use alloc::vec::Vec;
 use bytes::{Buf, BufMut, Bytes};
 
-/// Appends a change.
+/// Appends the row of a change.
 pub fn encode_change(change: &KeyChange, out: &mut Vec<u8>) {
     match change {
         KeyChange::Put(kv) => {
@@ -38,7 +38,7 @@ pub fn encode_change(change: &KeyChange, out: &mut Vec<u8>) {
     }
 }
 
-/// The change at `at`. It shares the row's memory.
+/// Decodes the change at `at` without copying the row's data.
 pub fn decode_change(at: Revision, mut row: Bytes) -> Option<KeyChange> {
     let change = match row.try_get_u8().ok()? {
         kind::PUT => {
@@ -60,7 +60,7 @@ fn take_text(row: &mut Bytes) -> Option<Bytes> {
     (length <= row.len()).then(|| row.split_to(length))
 }
 
-/// Appends the mark of a change.
+/// Appends the index row of a change.
 pub fn encode_mark(change: &KeyChange, out: &mut Vec<u8>) {
     match change {
         KeyChange::Put(kv) => {
@@ -77,7 +77,7 @@ pub fn encode_mark(change: &KeyChange, out: &mut Vec<u8>) {
     }
 }
 
-/// What a mark at `at` says: the mark, the lease and the key.
+/// Decodes an index row into its key revision, lease and key.
 pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(KeyRevision, i64, &[u8])> {
     match row.try_get_u8().ok()? {
         kind::PUT => {
@@ -92,19 +92,19 @@ pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(KeyRevision, 
     }
 }
 
-/// Appends the terms of a lease.
+/// Appends a lease row.
 pub fn encode_lease(terms: StoredLeaseTtl, out: &mut Vec<u8>) {
     out.put_i64_le(terms.ttl);
     out.put_i64_le(terms.remaining_ttl);
 }
 
-/// The terms of a lease.
+/// Decodes a lease row.
 pub fn decode_lease(mut row: &[u8]) -> Option<StoredLeaseTtl> {
     let terms = StoredLeaseTtl { ttl: row.try_get_i64_le().ok()?, remaining_ttl: row.try_get_i64_le().ok()? };
     row.is_empty().then_some(terms)
 }
 
-/// Appends a lease's row as a snapshot's frame.
+/// Appends a lease row as a snapshot frame.
 pub fn lease_frame(id: i64, row: &[u8], out: &mut Vec<u8>) {
     frame(kind::LEASE, out, |out| {
         out.put_i64_le(id);
@@ -112,7 +112,7 @@ pub fn lease_frame(id: i64, row: &[u8], out: &mut Vec<u8>) {
     });
 }
 
-/// Appends a change's row as a snapshot's frame.
+/// Appends a change row as a snapshot frame.
 pub fn change_frame(at: Revision, row: &[u8], out: &mut Vec<u8>) {
     let Some((&kind, rest)) = row.split_first() else { return };
     frame(kind, out, |out| {
@@ -122,12 +122,12 @@ pub fn change_frame(at: Revision, row: &[u8], out: &mut Vec<u8>) {
     });
 }
 
-/// How long a lease's row is as a frame.
+/// The frame size of a lease row.
 pub fn lease_frame_bytes(row: &[u8]) -> u64 {
     13 + row.len() as u64
 }
 
-/// How long a change's row is as a frame.
+/// The frame size of a change row.
 pub fn change_frame_bytes(row: &[u8]) -> u64 {
     20 + row.len() as u64
 }
@@ -137,7 +137,7 @@ pub fn snapshot_end(checksum: u32, out: &mut Vec<u8>) {
     frame(kind::END, out, |out| out.put_u32_le(checksum));
 }
 
-/// How long that is.
+/// Size of the end frame.
 pub const SNAPSHOT_END_BYTES: u64 = 9;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! An ordered map whose copies share what they have in common: a B+ tree of counted nodes.
+//! A persistent ordered map: a copy-on-write B+ tree with reference-counted nodes.
 //!
-//! A copy costs one pointer, and never changes with its original: a change first copies the nodes on its path that another copy shares. While there
-//! is no copy, nothing is copied.
+//! Cloning copies one pointer. A mutation first copies the shared nodes on its path, so clones are unaffected. Without clones,
+//! nothing is copied.
 //!
 //! ```text
 //!   copy ──▶ root            root' ◀── map
@@ -9,8 +9,8 @@
 //!        leaf a   leaf b ◀─╯      leaf a'     after a change in leaf a
 //! ```
 //!
-//! Each branch knows how many of the entries below it count ([`Counted`]), so a range is counted without a look at each of them. The persistent
-//! maps of `im` and `imbl` cannot do that, and `left-right` would keep the index twice.
+//! Each branch stores the number of live entries in its subtrees ([`Counted`]), so a range can be counted without visiting every
+//! entry. The persistent maps of `im` and `imbl` cannot do that, and `left-right` would store the index twice.
 
 mod count;
 mod edit;
@@ -25,10 +25,10 @@ use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::{fmt, slice};
 
-/// A node with so many entries or children is split.
+/// Number of entries or children at which a node is split.
 const FULL: usize = 32;
 
-/// The map. Invariants: all leaves are at one depth, and no node is empty.
+/// A copy-on-write ordered map. Invariants: all leaves are at the same depth, and no node is empty.
 #[derive(Clone)]
 pub struct SharedMap<K, V>(Option<Arc<Node<K, V>>>);
 
@@ -40,7 +40,7 @@ enum Node<K, V> {
 
 #[derive(Clone)]
 struct Child<K, V> {
-    /// No key below is smaller, and all keys below the child before it are. Of a first child it means nothing.
+    /// Inclusive lower bound of this subtree and exclusive upper bound of the previous one. Unused for the first child.
     from: K,
     count: LiveCount,
     node: Arc<Node<K, V>>,
@@ -78,13 +78,13 @@ impl<K: Ord, V> SharedMap<K, V> {
         self.0.as_deref()?.floor(key)
     }
 
-    /// The entries from `key` on, in order.
+    /// Iterates in order, starting at `key`.
     pub fn from(&self, key: &K) -> Iter<'_, K, V> {
         let (leaf, next) = self.leaf(key);
         Iter { map: self, entries: leaf[leaf.partition_point(|(other, _)| other < key)..].iter(), next }
     }
 
-    /// The entries of the leaf that `key` belongs in, and where the next leaf begins.
+    /// The entries of the leaf for `key`, and the next leaf's lower bound.
     fn leaf<Q: Ord + ?Sized>(&self, key: &Q) -> (&[(K, V)], Option<&K>)
     where
         K: Borrow<Q>,
@@ -121,7 +121,7 @@ fn child_for<K: Borrow<Q>, V, Q: Ord + ?Sized>(children: &[Child<K, V>], key: &Q
 pub struct Iter<'a, K, V> {
     map: &'a SharedMap<K, V>,
     entries: slice::Iter<'a, (K, V)>,
-    /// Where the next leaf begins.
+    /// The next leaf's lower bound.
     next: Option<&'a K>,
 }
 

@@ -1,16 +1,16 @@
-//! Decides which values share their memory with the log entry that brought them.
+//! Decides which values share memory with their log entry.
 //!
-//! A shared value keeps its whole entry alive, or the block that the entry lies in. So it is shared only if it is large and makes up most
-//! of that. Any other is copied.
+//! A shared value keeps its entire entry, or the block containing it, alive. A value is therefore shared only if it is large and
+//! makes up most of that allocation. All others are copied.
 
 use crate::{Command, Op, PutRequest, TxnRequest};
 use bytes::Bytes;
 
-/// A put copies a shorter value. It stores a longer one as it is.
+/// Minimum value size that a put stores without copying.
 pub(crate) const SHARED_BYTES_MIN: usize = 1 << 10;
 
 impl Command {
-    /// Copies the large values that are less than half of `kept_bytes`, the memory that they would keep alive.
+    /// Copies the large values that are less than half of `retained_bytes`, the allocation that they would keep alive.
     pub fn unshare_minor_values(&mut self, kept_bytes: usize) {
         match self {
             _ if kept_bytes <= 2 * SHARED_BYTES_MIN => {}

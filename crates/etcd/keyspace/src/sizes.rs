@@ -1,17 +1,17 @@
-//! Size estimates of queries and answers. They limit how much is held or answered at once.
+//! Size and cost estimates for queries and responses, used to bound memory and work per iteration.
 
 use crate::{
     Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, KeyValue, Op, OpAnswer, PermissionQuery, Query, RangeAnswer,
     RangeRequest, TimeToLiveAnswer, TxnRequest,
 };
 
-/// To look for a key takes about as long as to copy so many bytes …
+/// Cost of visiting one key, in equivalent bytes copied.
 const LOOKED_AT: usize = 64;
-/// … and to fetch what it stands for as long as so many.
+/// Cost of fetching one value, in equivalent bytes copied.
 const FETCHED: usize = 512;
 
 impl Answer {
-    /// About how many bytes it holds.
+    /// Approximate size in bytes.
     pub fn bytes(&self) -> usize {
         match self {
             Answer::Range(range) => range.bytes(),
@@ -23,28 +23,28 @@ impl Answer {
                 keys.iter().map(|key| size_of_val(key) + key.len()).sum()
             }
             Answer::Leases { ids, .. } => size_of_val(&ids[..]),
-            // The cluster is small, and so is what is known of it.
+            // Cluster metadata is negligible.
             _ => 0,
         }
     }
 }
 
 impl RangeRequest {
-    /// About how many bytes it holds.
+    /// Approximate size in bytes.
     pub fn bytes(&self) -> usize {
         size_of::<RangeRequest>() + self.key.len() + self.range_end.len()
     }
 }
 
 impl RangeAnswer {
-    /// About how many bytes it holds.
+    /// Approximate size in bytes.
     pub fn bytes(&self) -> usize {
         kvs_bytes(self.kvs.iter())
     }
 }
 
 impl Command {
-    /// About how many bytes of keys and values it holds.
+    /// Approximate size of the keys and values in bytes.
     pub fn bytes(&self) -> usize {
         match self.wanted() {
             Command::Put(put) => put.key.len() + put.value.len(),
@@ -80,8 +80,8 @@ pub(crate) fn of_query(query: &Query) -> usize {
     }
 }
 
-/// See [`consensus::StateMachine::takes_turns`]. A sign of life for a lease counts from when it is heard, and it must not be heard
-/// late because others read much. Whether a key is there at all is how a member's health is asked for.
+/// See [`consensus::StateMachine::takes_turns`]. Keep-alives are exempt because they take effect only when processed, so heavy
+/// reads must not delay them. Single-key existence checks are exempt because health checks use them.
 pub(crate) fn takes_turns(query: &Query) -> bool {
     match query.asked() {
         Query::Range(range) => !(range.keys_only && range.range_end.is_empty()),
@@ -99,7 +99,7 @@ pub(crate) fn takes_turns(query: &Query) -> bool {
     }
 }
 
-/// What it took to find it: also what the limit cut off was looked at.
+/// The lookup cost of a range, including the keys visited beyond the limit.
 fn search(range: &RangeAnswer) -> usize {
     usize::try_from(range.count).unwrap_or(0).saturating_mul(LOOKED_AT) + range.kvs.len() * FETCHED
 }

@@ -1,32 +1,32 @@
-//! Snapshots: the machine as one stream of bytes, given in pieces while the machine goes on.
+//! Snapshots: the keyspace as one byte stream, produced in chunks while commands continue to be applied.
 //!
 //! ```text
 //!   magic    16 bytes   "Quorate keyspace"
 //!   version  u32        1
 //!   frames, each:       kind u8 │ length u32 │ payload of that length
 //!
-//!   1 header   applied epoch u64, applied index u64, revision i64, compacted i64, guard u8,
-//!              downgrade: enabled u8, version text; cluster version text (empty: none)       exactly one
-//!   2 member   id u64, role u8, name text, peer URLs texts, client URLs texts                by id
-//!              role: 0 voter, 1 learner, 2 learner that becomes a voter
-//!   3 removed  id u64                                                                        by id
-//!   4 alarm    kind u8, member u64                                                           by kind, then member
-//!  10 auth     switch u8 (0 never touched, 1 off, 2 on), revision u64                        ┐ none, if nobody has
-//!  11 role     name text, permissions: each kind i32, key text, range end text                │ touched them;
-//!  12 user     name text, without password u8 (likewise), hash text, roles: each a text       ┘ by name
-//!   5 lease    id i64, ttl i64, remaining ttl i64                                            by id
-//!   6 put      main i64, sub i64, created i64, version i64, lease i64, key text, value text  ┐
-//!   7 deletion main i64, sub i64, key text                                                   ├ by revision
-//!   8 reached  main i64, sub i64: nothing before this follows                                ┘
+//!   1 header   applied epoch u64, applied index u64, revision i64, compacted i64, alarm restriction u8,
+//!              downgrade: enabled u8, version bytes; cluster version bytes (empty: none)        exactly one
+//!   2 member   id u64, role u8, name bytes, peer URLs list, client URLs list                    by id
+//!              role: 0 voter, 1 learner, 2 learner with automatic promotion
+//!   3 removed  id u64                                                                           by id
+//!   4 alarm    kind u8, member u64                                                              by kind, then member
+//!  10 auth     enabled u8 (0 unset, 1 off, 2 on), revision u64                                  ┐ omitted for a
+//!  11 role     name bytes, permissions: each kind i32, key bytes, range end bytes               │ default store;
+//!  12 user     name bytes, no password u8 (like enabled), hash bytes, roles: each bytes         ┘ by name
+//!   5 lease    id i64, ttl i64, remaining ttl i64                                               by id
+//!   6 put      main i64, sub i64, created i64, version i64, lease i64, key bytes, value bytes   ┐
+//!   7 deletion main i64, sub i64, key bytes                                                     ├ by revision
+//!   8 progress main i64, sub i64: lower bound for subsequent revisions                          ┘
 //!   9 end      CRC-32C of everything before this frame, u32
 //! ```
 //!
-//! Numbers are little-endian. A text is its length, u32, and its bytes; texts are their count, u32, and each of them. Frames come
-//! in the order above, nothing follows the last. What a compaction has made unreadable may be in it as long as a sweep has it left to
-//! do (a snapshot made of a data file's rows holds it, one made by a machine does not); it means nothing.
+//! Integers are little-endian. `bytes` is a u32 length followed by the data, and `list` is a u32 count followed by that many
+//! `bytes`. Frames appear in the order above, with no trailing data. A snapshot assembled from a data file's rows may contain
+//! compacted but unswept changes, which have no effect. One produced by the state machine never does.
 //!
-//! The stream is that of the moment when the snapshot began: changes have revisions and never change, a sweep waits for the
-//! snapshot, of leases that change the former terms are remembered, and the rest is small and copied at once.
+//! The stream reflects the state at the start of the snapshot: changes are immutable, sweeps wait for the snapshot, the prior
+//! TTLs of changed leases are preserved, and the remaining metadata is small and copied up front.
 
 use crate::auth::frames;
 use crate::checksum::Checksum;
@@ -38,7 +38,7 @@ use bytes::Bytes;
 pub(crate) const MAGIC: &[u8; 16] = b"Quorate keyspace";
 pub(crate) const VERSION: u32 = 1;
 
-/// The kinds of frames.
+/// Frame kinds.
 pub(crate) mod kind {
     pub(crate) const HEADER: u8 = 1;
     pub(crate) const MEMBER: u8 = 2;
@@ -53,7 +53,7 @@ pub(crate) mod kind {
     pub(crate) const ROLE: u8 = 11;
     pub(crate) const USER: u8 = 12;
 
-    /// The place of a kind of the head among them. Those of users and roles came later, and stand before the leases.
+    /// The position of a frame kind within the head. Auth frames have higher numbers but precede the leases.
     pub(crate) fn place(kind: u8) -> u8 {
         match kind {
             HEADER..=ALARM => kind,
@@ -63,17 +63,17 @@ pub(crate) mod kind {
     }
 }
 
-/// Skipping a change that is not needed counts as so many bytes of the budget.
+/// Budget, in bytes, charged for skipping a compacted change.
 const SKIPPED: usize = 32;
 
 /// A snapshot in progress.
 #[derive(Debug)]
 pub struct SnapshotCursor {
-    /// Names it among those in progress.
+    /// The pin that blocks sweeps.
     pin: u64,
-    /// The newest revision when it began.
+    /// The current revision when the snapshot started.
     revision: i64,
-    /// The last compaction when it began.
+    /// The compaction revision when the snapshot started.
     compacted: i64,
     stage: Stage,
     checksum: Checksum,
@@ -82,19 +82,18 @@ pub struct SnapshotCursor {
 /// The stage of a snapshot in progress.
 #[derive(Debug)]
 enum Stage {
-    /// What was copied when the snapshot began.
+    /// Writing the metadata copied at the start.
     Head(Vec<u8>),
-    /// The leases after this one.
+    /// Writing the leases after this id.
     Leases(Option<i64>),
-    /// The changes from here on.
+    /// Writing the changes from this revision on.
     Changes(Revision),
-    /// Nothing.
     Ended,
 }
 
 impl<V: ValueStore> Keyspace<V> {
     pub(crate) fn begin(&mut self) -> SnapshotCursor {
-        assert!(!self.is_unfinished(), "a snapshot begins between two commands");
+        assert!(!self.is_unfinished(), "cannot snapshot a partially applied command");
         let pin = self.next_pin;
         self.next_pin += 1;
         self.pins.insert(pin, self.compacted);
@@ -109,8 +108,8 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     pub(crate) fn chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
-        assert!(self.pins.contains_key(&cursor.pin), "a snapshot is read from the machine on which it began, until it ends");
-        // Every piece gets somewhere.
+        assert!(self.pins.contains_key(&cursor.pin), "snapshot cursor is closed or belongs to another keyspace");
+        // Ensure that every chunk makes progress.
         let budget = budget.max(1);
         let mut out = Vec::new();
         while out.len() < budget {
@@ -159,7 +158,8 @@ impl<V: ValueStore> Keyspace<V> {
         head.encode()
     }
 
-    /// Adds changes from `from` up to `revision` until the budget is spent; returns where to go on, if there is more.
+    /// Appends the changes from `from` up to `revision` until the budget is spent. Returns the revision to resume from, if
+    /// unfinished.
     fn changes(&self, from: Revision, revision: i64, compacted: i64, budget: usize, out: &mut Vec<u8>) -> Option<Revision> {
         let begun = out.len();
         let mut skipped = 0;
@@ -186,7 +186,7 @@ impl<V: ValueStore> Keyspace<V> {
 }
 
 impl SnapshotHead {
-    /// The beginning of a snapshot: everything up to the first lease.
+    /// Encodes the start of a snapshot, up to the first lease.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::from(*MAGIC);
         out.extend(VERSION.to_le_bytes());
@@ -267,7 +267,7 @@ fn revision_bytes(at: Revision, out: &mut Vec<u8>) {
     out.extend(at.sub.to_le_bytes());
 }
 
-/// Adds a frame whose payload `fill` writes.
+/// Appends a frame whose payload `fill` writes.
 pub(crate) fn frame(kind: u8, out: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)) {
     out.push(kind);
     let at = out.len();
@@ -283,5 +283,5 @@ pub(crate) fn text(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 fn length(length: usize) -> [u8; 4] {
-    u32::try_from(length).expect("no request is as large as four gigabytes").to_le_bytes()
+    u32::try_from(length).expect("requests are smaller than 4 GiB").to_le_bytes()
 }

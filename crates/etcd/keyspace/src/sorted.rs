@@ -1,7 +1,7 @@
-//! Filters and sorts the keys of a range by what the index knows.
+//! Filters and sorts the keys of a range using only the index.
 //!
-//! One pass over the span selects a batch: the first keys in the order of the answer, or those that follow an earlier batch. So the
-//! memory depends on the size of the batch, and not on that of the span.
+//! One scan of the range selects a batch: the first keys in response order, or those after an earlier batch. Memory use therefore
+//! depends on the batch size, not the range size.
 
 use crate::history::{KeyHistory, KeyRevision};
 use crate::index::Index;
@@ -9,27 +9,27 @@ use crate::{KeyRange, RangeRequest, Revision, SortOrder, SortTarget};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// Where a key stands in an answer. It is the same in every view that has the range's revision.
+/// A key's sort position in a response. Identical in every view that contains the range's revision.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Rank {
-    /// The sort target's number; negated if the order descends.
+    /// The value of the sort target, negated for descending order.
     number: i64,
-    /// Counted from 1 among the keys that exist at that revision, filtered out or not.
-    /// So ties stay in key order, as etcd's do while they are few (Go's sort is not stable above a dozen).
+    /// One-based position among the live keys of the range, before filtering. Ties thus stay in key order, as in etcd for small
+    /// results (Go's sort is unstable above 12 elements).
     place_in_span: usize,
 }
 
-/// Keys that follow each other in an answer.
+/// Consecutive keys of a response.
 pub(crate) struct SortedBatch<'a> {
     pub(crate) keys: Vec<(Rank, &'a (Bytes, KeyHistory))>,
-    /// How many keys were looked at: all of the span, up to [`RangeRequest::keys_to_find`].
+    /// The number of keys visited: the entire range, up to [`RangeRequest::scan_limit`].
     pub(crate) scanned: usize,
-    /// How many of those pass the filters, in this batch or not.
+    /// The number of visited keys that pass the filters, including those outside this batch.
     pub(crate) matching: usize,
 }
 
-/// The first `most` keys of a range that rank behind `after`, as of a change. An order by value is not applied.
-/// `pace` is [`crate::ReadValues::pace`].
+/// The first `limit` keys of a range that rank after `after`, as of `upto`. Does not sort by value. `maybe_yield` is
+/// [`crate::ReadValues::maybe_yield`].
 pub(crate) fn sorted_batch<'a>(
     index: &'a Index,
     request: &'a RangeRequest,
@@ -55,7 +55,7 @@ pub(crate) fn sorted_batch<'a>(
         let rank = rank(request, mark, scanned);
         if after.is_none_or(|after| after < rank) && first_dropped.is_none_or(|dropped| rank < dropped) {
             keys.push((rank, entry));
-            // At twice `most`, the later half is dropped. No key that ranks behind a dropped one can be in the batch.
+            // At twice `limit`, drop the upper half. No key ranked after a dropped one can be in the batch.
             if keys.len() / 2 >= most {
                 keys.select_nth_unstable_by(most, by_rank);
                 first_dropped = Some(keys[most].0);

@@ -1,36 +1,35 @@
-//! Compaction: immediate for readers, while memory is freed step by step (DESIGN 17).
+//! Compaction: immediate for readers, while memory is freed incrementally (DESIGN 17).
 //!
-//! A compaction moves the border below which nothing can be read, and that is all that clients see. What it made unreadable is swept up later, off
-//! the path of commands: in a round over the index, with a budget of keys for each call of [`Keyspace::sweep`]. The caller first lets watchers see
-//! what was applied.
+//! A compaction only advances the oldest readable revision, which is all that clients observe. The unreadable changes are *swept*
+//! later, off the command path, in a pass over the index with a key budget per call of [`Keyspace::sweep`]. The caller must first
+//! dispatch applied changes to watchers.
 //!
 //! ```text
-//!   first key ──── next ───────────── last key        first part of a round: from `next` to the last key
-//!   first key ──── until                              second part: what lay before `next` when a newer compaction came
+//!   first key ──── next ───────────── last key        first phase: from `next` to the last key
+//!   first key ──── wrap_end                           second phase: keys visited before a newer compaction arrived
 //! ```
 //!
-//! Before the first round of a compaction comes its checksum ([`crate::HashInProgress`]), for which all is read that there is.
+//! The compaction's hash ([`crate::HashInProgress`]) reads the entire history, and is computed before the first pass.
 //!
-//! A snapshot in progress holds the sweep back if it began before the compaction: it may still need what would be swept up. So does
-//! a checksum in progress.
+//! A snapshot or hash that started before the compaction blocks the sweep, because it may still need the compacted changes.
 
 use crate::{CompactRequest, Keyspace, KeyspaceError, ValueStore};
 use bytes::Bytes;
 
-/// A round over the index.
+/// A garbage collection pass over the index.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Sweep {
     compacted: i64,
-    /// The first key not seen yet.
+    /// The first unvisited key.
     next: Bytes,
-    /// Where this part of the round ends; `None`: with the last key.
+    /// The end of the current phase. `None` means unbounded.
     end: Option<Bytes>,
-    /// Where the second part ends, if there is one to come.
+    /// The end of the second phase, if one is pending.
     until: Option<Bytes>,
 }
 
 impl Sweep {
-    /// A round over all keys.
+    /// Starts a pass over all keys.
     pub(crate) fn begin(compacted: i64) -> Sweep {
         Sweep { compacted, next: Bytes::new(), end: None, until: None }
     }
@@ -45,29 +44,28 @@ impl<V: ValueStore> Keyspace<V> {
             return Err(KeyspaceError::FutureRevision);
         }
         let previous = core::mem::replace(&mut self.compacted, request.revision);
-        // As in etcd, a compaction that comes before the last one is swept up has no checksum of its own.
+        // As in etcd, a compaction gets no hash if the previous one is still being swept.
         if self.sweep.is_none() {
             self.compaction_hash = Some(self.begin_compaction_hash(previous, request.revision));
         }
-        // A round in progress goes on with the new border, and then sees again what it saw with the old one. (Starting over instead
-        // could keep it from ever reaching the end.)
+        // A pass in progress continues with the new revision, then wraps around to the keys it already visited. Restarting
+        // instead could keep it from ever reaching the end.
         let next = self.sweep.take().map(|sweep| sweep.next).unwrap_or_default();
         let until = Some(next.clone()).filter(|next| !next.is_empty());
         self.sweep = Some(Sweep { compacted: request.revision, next, end: None, until });
         Ok(())
     }
 
-    /// Whether the values hold all that happened from revision `from` on: a compaction that nothing was swept up after has taken
-    /// nothing yet.
+    /// Whether the value store still has all changes since revision `from`. A compaction removes nothing until its sweep starts.
     pub(crate) fn has_all_since(&self, from: i64) -> bool {
         from >= self.swept
     }
 
-    /// Frees about `budget` changes that a compaction made unreadable, or looks at as many keys for them. Returns whether something is left, so that
-    /// a budget of 0 merely asks: a compaction with `physical` is to be answered when nothing is. While a snapshot holds the sweep back something is
-    /// left and nothing is done ([`Keyspace::is_sweep_held`]), so the caller should call this from time to time, not in a busy loop.
+    /// Frees about `budget` compacted changes, or visits that many keys. Returns whether work remains, so a budget of 0 only
+    /// polls. A `physical` compaction completes once this returns false. While the sweep is blocked
+    /// ([`Keyspace::is_sweep_blocked`]), it returns true without progress, so call it periodically rather than in a busy loop.
     ///
-    /// Nothing that clients can see depends on it but the size of the store.
+    /// The only client-visible effect is the size of the store.
     pub fn sweep(&mut self, mut budget: usize) -> bool {
         if let Some(mut hashing) = self.compaction_hash.take() {
             let Some(hash) = self.view().hash_on(&mut hashing, &mut budget) else {

@@ -1,11 +1,11 @@
 //! Transactions.
 //!
-//! In four steps, as etcd does it, so that the same fault is named and nothing is half done:
+//! They run in the same four phases as in etcd, so that errors match and a failure has no partial effect:
 //!
-//! 1. All comparisons, of every level that will be reached, are made against the state before: this fixes the path.
-//! 2. All puts on the path are checked.
-//! 3. All ranges on the path are checked: their revisions must be readable now.
-//! 4. The path is walked. Nothing can fail any more.
+//! 1. Evaluate the comparisons at every reached level against the initial state. This determines the execution path.
+//! 2. Validate all puts on the path.
+//! 3. Validate all ranges on the path: their revisions must be readable.
+//! 4. Execute the path, which can no longer fail.
 
 use crate::deferred::DeferredRead;
 use crate::view::{BorrowedKeyspaceView, RangeFetch};
@@ -17,24 +17,24 @@ use crate::{
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-/// Whether the comparisons held: of the transaction itself, then of each nested one that is reached, in order.
+/// The comparison results of the transaction and of each nested transaction reached, in order.
 struct TxnBranches(Vec<bool>);
 
-/// A transaction whose path is known, and how far it was walked.
+/// The execution state of a validated transaction.
 pub(crate) struct TxnCursor {
     request: TxnRequest,
     path: TxnBranches,
-    /// What the steps on the path have answered so far.
+    /// The results of the completed operations.
     answers: Vec<OpAnswer>,
-    /// One for each range and deletion among them.
+    /// One entry per completed range or delete.
     deferred: Vec<Option<DeferredRead>>,
-    /// How far the step after those has come: a deletion, or a range.
+    /// Progress of the current operation, if it is a delete or a range.
     deletion: DeletionProgress,
     found: Option<RangeFetch>,
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Decides which way a transaction goes: nothing can fail any more.
+    /// Determines and validates the execution path. After this, the transaction cannot fail.
     pub(crate) fn decide(&self, request: TxnRequest) -> Result<TxnCursor, KeyspaceError> {
         let path = self.checked_path(&request)?;
         Ok(TxnCursor {
@@ -69,7 +69,7 @@ impl TxnRequest {
     }
 }
 
-/// Shows every step on the path to `check`, in order.
+/// Calls `visit` on each operation on the path, in order.
 fn on_path<'a, 'r>(
     request: &'r TxnRequest,
     path: &mut impl Iterator<Item = &'a bool>,
@@ -85,11 +85,11 @@ fn on_path<'a, 'r>(
 }
 
 fn next<'a>(path: &mut impl Iterator<Item = &'a bool>) -> bool {
-    *path.next().expect("a path has a step for each transaction that it reaches")
+    *path.next().expect("path has an entry for each reached transaction")
 }
 
 impl<V: ValueStore> WriteInProgress<'_, V> {
-    /// Takes the steps of a transaction, as many as the budget has room for. `None` if there are more.
+    /// Executes operations until the step budget is spent. Returns `None` if unfinished.
     pub(crate) fn walk(&mut self, walk: &mut TxnCursor) -> Option<Answer> {
         let TxnCursor { request, path, answers, deferred, deletion, found } = walk;
         let mut steps = Vec::new();
@@ -97,7 +97,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
             steps.push(op);
             Ok(())
         });
-        all.expect("every step was checked");
+        all.expect("visitor is infallible");
         for op in &steps[answers.len()..] {
             answers.push(match op {
                 Op::Range(range) => {
@@ -111,7 +111,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
                     deferred.push(read);
                     OpAnswer::DeleteRange(answer)
                 }
-                Op::Txn(_) => unreachable!("the path leads through it"),
+                Op::Txn(_) => unreachable!("nested transactions are flattened"),
                 Op::Empty => OpAnswer::Empty,
             });
         }
@@ -122,8 +122,8 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         Some(Answer::Txn(TxnAnswer { revision: self.revision(), ..answer }).with_deferred(core::mem::take(deferred)))
     }
 
-    /// Reads a range, or a part of it. `None` if there is more. What is fetched cannot be swept up meanwhile: no compaction comes before the
-    /// end of this command.
+    /// Runs one step of a range read. Returns `None` if unfinished. The values cannot be swept in between, because no compaction
+    /// is applied before this command completes.
     fn read_range(
         &mut self,
         range: &RangeRequest,
@@ -135,7 +135,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         if found.is_none()
             && let Some(read) = self.defer_range(range)
         {
-            // A count of the past may have looked at every key.
+            // Counting at a past revision may have visited every key.
             if range.revision > 0 {
                 self.keyspace.room = self.keyspace.room.saturating_sub(read.count as usize);
             }
@@ -153,7 +153,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
     }
 }
 
-/// Puts the answers where their steps stand in the request.
+/// Rebuilds the request's nesting from the flat list of results.
 fn assemble<'a>(
     request: &TxnRequest,
     path: &mut impl Iterator<Item = &'a bool>,
@@ -162,25 +162,25 @@ fn assemble<'a>(
     let succeeded = next(path);
     let responses = request.branch(succeeded).iter().map(|op| match op {
         Op::Txn(txn) => OpAnswer::Txn(assemble(txn, path, answers)),
-        _ => answers.next().expect("every step on the path has answered"),
+        _ => answers.next().expect("every operation on the path has a result"),
     });
     TxnAnswer { revision: 0, succeeded, responses: responses.collect() }
 }
 
 impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
-    /// Answers a transaction that only reads.
+    /// Serves a read-only transaction.
     pub(crate) fn txn(&self, request: &TxnRequest) -> Result<TxnAnswer, KeyspaceError> {
         let (succeeded, ranges) = self.ranges_to_read(request)?;
         let responses = ranges.into_iter().map(|range| self.range(range).map(OpAnswer::Range)).collect::<Result<_, _>>()?;
         Ok(TxnAnswer { revision: self.revision, succeeded, responses })
     }
 
-    /// Whether the comparisons of such a transaction hold, and the ranges of that branch. All of them can be read.
+    /// Evaluates a read-only transaction's comparisons. Returns the outcome and that branch's validated ranges.
     pub(crate) fn ranges_to_read<'r>(&self, request: &'r TxnRequest) -> Result<(bool, Vec<&'r RangeRequest>), KeyspaceError> {
         let succeeded = request.compare.iter().all(|compare| self.holds(compare));
         let ranges = request.branch(succeeded).iter().map(|op| match op {
             Op::Range(range) => self.check_revision(range).map(|()| range),
-            _ => Err(KeyspaceError::Unsupported("a write within a read".into())),
+            _ => Err(KeyspaceError::Unsupported("a write in a read-only transaction".into())),
         });
         Ok((succeeded, ranges.collect::<Result<_, _>>()?))
     }
@@ -204,14 +204,15 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         }
     }
 
-    /// Whether a comparison holds for every key in its range. If there is no key, versions, revisions and leases compare as 0; a value
-    /// does not compare at all.
+    /// Whether a comparison holds for every key in its range. For an empty range, versions, revisions and leases compare as 0,
+    /// and value comparisons fail.
     fn holds(&self, compare: &Compare) -> bool {
         let mut found = false;
         for (_, history) in self.index.range(KeyRange::new(&compare.key, &compare.range_end)) {
             let Some(mark) = history.get(self.revision) else { continue };
             found = true;
-            // The index knows all but the value, and the lease where a command that is half done has changed the key.
+            // The index has every field except the value. It also lacks the lease if a partially applied command has changed the
+            // key.
             let known = KeyValue {
                 create_revision: mark.created,
                 mod_revision: mark.at.main,

@@ -1,11 +1,11 @@
-//! The length of a key's newest value. With it, an answer is measured without reading its values.
+//! The cached length of a key's latest value, used to size a response without reading its values.
 
 use core::sync::atomic::{AtomicUsize, Ordering};
 
 const UNKNOWN: usize = usize::MAX;
 
-/// A length that may be unknown: a start reads no values. The first reader who measures the value notes it, through a shared index.
-/// All who share it have the same value, so they can only note the same length.
+/// A lazily cached length, unknown after startup because startup reads no values. The first reader to measure the value stores it
+/// through the shared index. Races are benign, since all readers measure the same value.
 #[derive(Debug)]
 pub(crate) struct ValueLength(AtomicUsize);
 

@@ -8,9 +8,9 @@ use bytes::Bytes;
 /// The change of one key at one revision.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyChange {
-    /// It was written. `mod_revision` is the revision's `main`.
+    /// A put. `mod_revision` equals the revision's `main`.
     Put(KeyValue),
-    /// It was deleted.
+    /// A tombstone.
     Delete {
         /// The key.
         key: Bytes,
@@ -26,7 +26,7 @@ impl KeyChange {
         }
     }
 
-    /// How many bytes it takes in memory: an estimate.
+    /// Estimated memory use in bytes.
     pub fn bytes(&self) -> u64 {
         let value = match self {
             KeyChange::Put(kv) => kv.value.len(),
@@ -38,18 +38,18 @@ impl KeyChange {
 
 impl Counted for KeyChange {}
 
-/// What a change takes beside its key and value: the numbers, and the node of the map.
+/// Memory overhead per change, excluding the key and value data.
 const OVERHEAD: usize = size_of::<(Revision, KeyChange)>();
 
 /// Read access to changes by revision.
 ///
-/// If a read fails, the store records the failure and returns an arbitrary result. The driver must check for a failure before an answer leaves the
-/// member.
+/// If a read fails, the store records the failure and returns an arbitrary result. The driver must check for a failure before
+/// sending a response.
 pub trait ReadValues {
     /// The change at `at`.
     fn get(&self, at: Revision) -> Option<KeyChange>;
 
-    /// The changes at each of these, in their order: for a store that finds many at once better than one by one.
+    /// The changes at `revisions`, in the same order. Override this if batched lookups are faster.
     fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
         ats.iter().map(|at| self.get(*at)).collect()
     }
@@ -65,49 +65,49 @@ pub trait ReadValues {
     /// The store may let other threads run. Reads call this for each key and each comparison of a sort, so it must be cheap.
     fn pace() {}
 
-    /// Whether everything could be read so far. If not, what was answered since means nothing.
+    /// Whether all reads so far have succeeded. Results produced after a failure are invalid.
     fn is_whole(&self) -> bool {
         true
     }
 }
 
-/// The store of changes. The index ([`crate::Keyspace`] keeps it in memory) knows which revisions exist; this knows what they say.
+/// Stores the content of each change. The in-memory index in [`crate::Keyspace`] tracks which revisions exist.
 ///
-/// Changes come in order of revision and never change again; they go when a compaction has made them unreadable. What was put can be
-/// got at once, however the store delays its own writes: the machine reads what it wrote a step ago.
+/// Changes are inserted in revision order, are immutable, and are removed only after a compaction. A change must be readable
+/// immediately after `put`, even if the store delays its disk writes.
 pub trait ValueStore: ReadValues {
-    /// Whether the machine hands over what changed ([`crate::Keyspace::flush`]), and so keeps account of it.
+    /// Whether the store is write-behind, so the keyspace must track changes for [`crate::Keyspace::flush`].
     const WRITES_BEHIND: bool = false;
 
-    /// Keeps a change. `at` is greater than every revision before it.
+    /// Stores a change. `at` is greater than every previous revision.
     fn put(&mut self, at: Revision, change: KeyChange);
 
-    /// Forgets a change that is there.
+    /// Removes an existing change.
     fn remove(&mut self, at: Revision);
 
-    /// A page of the history, for watchers, if it can be had without a disk. `None` if it has to be read: by a reader beside the machine, for the same [`PageRequest`].
-    /// What was put since the machine's driver last looked is always in memory.
+    /// Returns a page of history for watchers if it is in memory. On `None`, a background reader must serve the same
+    /// [`PageRequest`] from disk. Changes made since the driver last polled are always in memory.
     fn page(&self, want: PageRequest) -> Option<Page> {
         Some(Page::scan(self, want))
     }
 
-    /// How many bytes the changes take: an estimate.
+    /// Estimated size of all changes in bytes.
     fn bytes(&self) -> u64;
 
-    /// What was put and removed since this was last called, of a store that writes behind the machine. Others have nothing to say.
+    /// Takes the puts and removals since the last call. Empty unless the store is write-behind.
     fn take_unwritten(&mut self) -> UnwrittenChanges {
         UnwrittenChanges::default()
     }
 
-    /// What was last taken is durable: memory that was kept for it may go.
+    /// Marks the last taken batch as durable, so its memory can be freed.
     fn written(&mut self) {}
 
-    /// How many bytes of changes are not durable yet, on their way or not.
+    /// Bytes of changes that are not durable yet, including those being written.
     fn unwritten_bytes(&self) -> usize {
         0
     }
 
-    /// Those of them that were not taken yet.
+    /// The part of `unwritten_bytes` that has not been taken for a flush yet.
     fn waiting_bytes(&self) -> usize {
         0
     }
@@ -118,20 +118,20 @@ pub trait FreezableValueStore: ValueStore {
     /// A point-in-time view of the store.
     type Frozen: ReadValues + Send + Sync;
 
-    /// What it holds now, whatever is put and removed later. It costs next to nothing.
+    /// Returns a cheap snapshot that later puts and removals do not affect.
     fn freeze(&self) -> Self::Frozen;
 }
 
 /// Changes that are not written to disk yet.
 #[derive(Clone, Debug, Default)]
 pub struct UnwrittenChanges {
-    /// What was put and is still there.
+    /// New changes that have not been removed since.
     pub changes: KeyChangeList,
-    /// What was written before and is to go, in order.
+    /// Sorted revisions of previously written changes to delete.
     pub removed: Vec<Revision>,
 }
 
-/// Changes in the order of their revisions. The list shares them with a map, so a million are handed over as quickly as one.
+/// Changes in revision order. Shares structure with a map, so creating the list takes constant time.
 #[derive(Clone, Debug, Default)]
 pub struct KeyChangeList {
     map: SharedMap<Revision, KeyChange>,
@@ -139,7 +139,7 @@ pub struct KeyChangeList {
 }
 
 impl KeyChangeList {
-    /// The changes that `map` has now, from `from` on.
+    /// The current contents of `map`, starting at `from`.
     pub fn shared_with(map: &SharedMap<Revision, KeyChange>, from: Revision) -> KeyChangeList {
         KeyChangeList { map: map.clone(), from }
     }
@@ -150,7 +150,7 @@ impl KeyChangeList {
     }
 }
 
-/// Changes in memory.
+/// An in-memory value store.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryValues {
     changes: SharedMap<Revision, KeyChange>,
@@ -169,7 +169,7 @@ impl ReadValues for MemoryValues {
 
 impl ValueStore for MemoryValues {
     fn put(&mut self, at: Revision, change: KeyChange) {
-        debug_assert!(self.changes.from(&at).next().is_none(), "changes go forward");
+        debug_assert!(self.changes.from(&at).next().is_none(), "revisions must increase");
         self.bytes += change.bytes();
         self.changes.insert(&at, change);
     }

@@ -11,7 +11,7 @@ pub fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
-/// Takes the number that `row` begins with; `None` if it ends in the middle of one.
+/// Consumes a varint from the start of `row`. Returns `None` if it is truncated.
 pub fn take_varint(row: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {

@@ -15,28 +15,27 @@ use core::cmp::Ordering;
 pub(crate) struct BorrowedKeyspaceView<'a, V> {
     pub(crate) index: &'a Index,
     pub(crate) values: &'a V,
-    /// The newest revision; within a transaction that has written, the one being made.
+    /// The current revision. After a write in the same transaction, the revision being created.
     pub(crate) revision: i64,
-    /// The last compaction.
+    /// The compaction revision.
     pub(crate) compacted: i64,
-    /// A known mistake: it fetches also what nobody wants to see.
+    /// Injected bug for mutation testing: fetches values that the response omits.
     #[cfg(feature = "mutants")]
     pub(crate) fetches_all: bool,
 }
 
-/// A key that a range found.
+/// A key matched by a range.
 struct FoundKey<'a> {
     key: &'a Bytes,
     mark: KeyRevision,
-    /// Its lease, where the index knows it.
+    /// The key's lease, if available from the index.
     lease: Option<i64>,
 }
 
 impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
-    /// Answers a range.
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
         if request.range_end.is_empty() && !request.keys_only && request.is_in_key_order() {
-            // The most common of all.
+            // Fast path for the most common request, a single-key get.
             let at = self.revision_to_read(request.revision)?;
             let mark = self.index.history(&request.key).and_then(|history| history.get(at));
             let kvs = Vec::from_iter(mark.map(|mark| self.fetch(mark)));
@@ -47,7 +46,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         Ok(found.finish())
     }
 
-    /// Finds the keys of a range. Filters come before order and limit; the count heeds none of them.
+    /// Selects the keys of a range. Filters apply before sorting and the limit. The count ignores all three.
     pub(crate) fn find(&self, request: &RangeRequest) -> Result<RangeFetch, KeyspaceError> {
         let at = self.revision_to_read(request.revision)?;
         let range = KeyRange::new(&request.key, &request.range_end);
@@ -72,7 +71,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             .filter(|(_, hit)| needs_values || hit.lease.is_none())
             .map(|(number, hit)| UnfetchedValue { at: hit.mark.at, number })
             .collect();
-        // In the order in which they were written, so that a file's pages are read once.
+        // Fetch in revision order, so that each file page is read once.
         missing.sort_unstable_by_key(|missing| missing.at);
         Ok(RangeFetch {
             answer: RangeAnswer { kvs: hits.iter().map(known).collect(), count, more, ..answer },
@@ -85,25 +84,25 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         })
     }
 
-    /// The keys of a range as of a change, the count if all were looked at, and whether the limit left any out.
-    /// An order by value and its limit are not applied.
+    /// Returns the keys of a range as of `upto`, the count if all keys were visited, and whether the limit truncates the result.
+    /// When sorting by value, neither the order nor the limit is applied.
     fn find_keys<'r>(&'r self, request: &'r RangeRequest, upto: Revision) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
         let limit = request.most().unwrap_or(usize::MAX);
         let most = if request.sort_target == SortTarget::Value { usize::MAX } else { limit };
         let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, None, most, V::pace);
         let hits = keys.into_iter().map(|(_, (key, history))| {
-            let mark = history.get_upto(upto).expect("it was found");
+            let mark = history.get_upto(upto).expect("key exists at this revision");
             FoundKey { key, mark, lease: history.lease_at(mark) }
         });
         (hits.collect(), (scanned < request.keys_to_find()).then_some(scanned as i64), matching > limit)
     }
 
-    /// All keys in `range`, as they are now.
+    /// All key-value pairs in `range` at the current revision.
     pub(crate) fn now<'r>(&'r self, range: KeyRange<'r>) -> impl Iterator<Item = KeyValue> {
         self.index.range(range).filter_map(|(_, history)| history.get(self.revision)).map(|mark| self.fetch(mark))
     }
 
-    /// Fetches what a mark stands for.
+    /// Reads a put from the value store.
     pub(crate) fn fetch(&self, mark: KeyRevision) -> KeyValue {
         fetched(mark.at, self.values.get(mark.at))
     }
@@ -120,36 +119,35 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     }
 }
 
-/// Fetches the values of the keys that a range found. The values never change, so this may take any time, as long as no sweep runs in between.
+/// Fetches the values of a range's keys. Values are immutable, so this can take arbitrarily long provided no sweep runs in
+/// between.
 #[derive(Default)]
 pub(crate) struct RangeFetch {
-    /// What is known so far.
+    /// The partial result.
     answer: RangeAnswer,
     missing: Vec<UnfetchedValue>,
-    /// How many of them were fetched.
+    /// The number of entries of `missing` fetched so far.
     fetched: usize,
-    /// Of what is fetched the lease alone is missing otherwise.
+    /// If false, only the lease is needed from each fetched change.
     needs_values: bool,
     keys_only: bool,
     by_value: Option<SortByValue>,
 }
 
-/// A value that is not fetched yet.
 struct UnfetchedValue {
-    /// When it was written.
+    /// The revision of the put.
     at: Revision,
-    /// Its place in the answer.
+    /// The position in the result.
     number: usize,
 }
 
-/// How to sort by value.
 struct SortByValue {
     descends: bool,
     limit: Option<usize>,
 }
 
 impl RangeFetch {
-    /// Fetches until the budget is spent ([`fetching_costs`]). Returns whether that was all.
+    /// Fetches values until the budget is spent ([`fetch_cost`]). Returns whether all are fetched.
     pub(crate) fn fetch<V: ReadValues>(&mut self, values: &V, budget: &mut usize) -> bool {
         while *budget > 0 {
             let missing = &self.missing[self.fetched..];
@@ -172,7 +170,7 @@ impl RangeFetch {
         self.fetched == self.missing.len()
     }
 
-    /// The answer, once all is fetched.
+    /// Builds the final result after all values are fetched.
     pub(crate) fn finish(self) -> RangeAnswer {
         let mut answer = self.answer;
         if let Some(SortByValue { descends, limit }) = self.by_value {
@@ -187,16 +185,16 @@ impl RangeFetch {
     }
 }
 
-/// What the values hold where the index holds a put.
+/// Unwraps a change that the index lists as a put.
 pub(crate) fn fetched(at: Revision, change: Option<KeyChange>) -> KeyValue {
     match change {
         Some(KeyChange::Put(kv)) => kv,
-        other => panic!("the index holds a put at {at}, the values {other:?}"),
+        other => panic!("index has a put at {at}, but the value store has {other:?}"),
     }
 }
 
 impl RangeRequest {
-    /// Whether its answer is just the keys of its range, in order and up to the limit.
+    /// Whether the result is simply the range in key order, up to the limit.
     pub(crate) fn is_in_key_order(&self) -> bool {
         !self.count_only && self.sort_target == SortTarget::Key && self.sort_order != SortOrder::Descend && !has_filters(self)
     }
@@ -205,8 +203,8 @@ impl RangeRequest {
         usize::try_from(self.limit).ok().filter(|&limit| limit > 0)
     }
 
-    /// A limit cuts the keys off before they are sorted unless an order is asked for. If only a target is, etcd sorts what the limit left,
-    /// with the one key more that shows that there are more.
+    /// Maximum number of keys to scan. The limit applies before sorting unless a sort order is set. With only a sort target, etcd
+    /// sorts the first `limit + 1` keys, where the extra key determines `more`.
     pub(crate) fn keys_to_find(&self) -> usize {
         let cuts = self.is_in_key_order() || (self.sort_order == SortOrder::None && !has_filters(self));
         self.most().filter(|_| cuts).map_or(usize::MAX, |limit| limit.saturating_add(1))

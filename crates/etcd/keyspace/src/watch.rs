@@ -1,27 +1,28 @@
-//! Watches: which watcher wants which changes, and what each has received.
+//! Watches: tracks each watcher's keys and its position in the history.
 //!
-//! They stand beside the machine and pull (DESIGN 16): nothing is pushed by `apply`. A *watcher* is a cursor into the history, the
-//! next revision that it has not been given. Watchers belong to *streams*, and a stream has room for so many bytes that its client
-//! has not taken.
+//! The dispatcher pulls changes from the keyspace (DESIGN 16); `apply` pushes nothing. A *watcher* is a cursor into the history:
+//! the next revision it has not received. Watchers belong to *streams*, each with a bounded buffer of bytes that its client has
+//! not consumed.
 //!
 //! ```text
-//!   machine ── advance ──▶ synced ─────────────────────────────────▶ stream, while it has room
+//!   keyspace ── advance ──▶ synced ────────────────────────────────▶ stream, until it is full
 //!      │                      │  ▲                                      │
-//!      │              no room │  │ at the head                      no room
+//!      │          stream full │  │ caught up                       stream full
 //!      │                      ▼  │                                      ▼
-//!      └──── replay ───────▶ behind: nothing but a cursor ◀─────────────┘
+//!      └──── replay ───────▶ unsynced: only a cursor ◀──────────────────┘
 //! ```
 //!
-//! * *Synced* watchers lie in an index by their keys. After every turn [`WatchDispatcher::advance`] looks at what is new and tells those
-//!   whom it concerns ([`tell`]).
-//! * Watchers that are *behind*, because they start in the past or their stream had no room, cost a cursor and nothing else. When
-//!   there is room, [`WatchDispatcher::replay`] reads the history for them in pages, stream by stream, and one page serves all whose cursors
-//!   lie in it. At the head they are synced again.
-//! * A cursor below the last compaction cannot be served: the watcher is cancelled and told so.
+//! - *Synced* watchers are indexed by key. After each loop iteration, [`WatchDispatcher::advance`] delivers new changes to the
+//!   matching ones ([`deliver`]).
+//! - *Unsynced* watchers started in the past or filled their stream, and cost only a cursor. When a stream has capacity,
+//!   [`WatchDispatcher::replay`] reads the history in pages, one stream at a time. A page serves every watcher whose cursor falls
+//!   within it. A watcher that reaches the head becomes synced.
+//! - A watcher whose cursor is below the compaction revision is canceled, and its client is notified.
 //!
-//! What a client is promised (etcd's API guarantees): events are *ordered* by revision and *unique*; none is left out (*reliable*);
-//! all of one revision come together (*atomic*), unless the watcher agreed to fragments; a watch begun after the last revision that
-//! was heard misses nothing (*resumable*); and a progress notification says that all up to its revision was told (*bookmarkable*).
+//! etcd's API guarantees hold. Events are *ordered* by revision, *unique*, and never skipped (*reliable*). The events of one
+//! revision arrive together (*atomic*) unless the watcher enabled fragmentation. A watch that starts after the last received
+//! revision misses nothing (*resumable*). A progress notification confirms that all events up to its revision were delivered
+//! (*bookmarkable*).
 
 mod advance;
 mod interest;
@@ -48,20 +49,20 @@ use response::NOBODY;
 use stream::Stream;
 use watcher::{SyncState, Watcher, WatcherSlots};
 
-/// Settings of the watches.
+/// Watch settings.
 #[derive(Clone, Debug)]
 pub struct WatchServerSettings {
-    /// The interval of progress notifications for an idle watcher that asked for them. Up to a tenth is added for each stream.
+    /// Interval between progress notifications to idle watchers that request them. Each stream adds up to 10% jitter.
     pub progress_interval: Duration,
-    /// About how many bytes a stream holds for a client that does not read: at most …
+    /// Approximate maximum bytes buffered per stream for a client that is not reading.
     pub room_max: usize,
-    /// … and, when there are many streams, at least.
+    /// Minimum buffer capacity per stream, however many streams exist.
     pub room_min: usize,
-    /// About how many bytes all streams together hold, as long as `room_min` lets them.
+    /// Approximate buffer capacity of all streams combined. `buffer_bytes_min` takes precedence.
     pub room_total: usize,
-    /// How many bytes the keys of all watchers may have together.
+    /// Maximum total size of all watchers' keys.
     pub keys_total: usize,
-    /// About how many bytes of history are read at a time for watchers that are behind.
+    /// Approximate bytes of history read at a time for unsynced watchers.
     pub page_bytes: usize,
 }
 
@@ -80,35 +81,35 @@ impl Default for WatchServerSettings {
 
 /// All watchers of one member.
 ///
-/// Invariants: a synced watcher has been told everything up to `head` and lies in `synced`; one that is behind has a cursor at or
-/// below it; a stream that has room and watchers that are behind waits in `turns`.
+/// Invariants: a synced watcher is in `synced` and has received everything up to `head`; an unsynced watcher's cursor is at most
+/// `head`; a stream with capacity and unsynced watchers is in `replay_queue`.
 #[derive(Debug)]
 pub struct WatchDispatcher {
     options: WatchServerSettings,
     chance: Chance,
-    /// Everything up to this revision was looked at.
+    /// The latest revision processed.
     head: i64,
     streams: BTreeMap<StreamId, Stream>,
     watchers: WatcherSlots,
-    /// How many bytes their keys have.
+    /// Total size of the watchers' keys.
     key_bytes: usize,
     synced: WatchIndex,
-    /// The watchers that pages are being read for, by key and by cursor.
+    /// The replaying watchers, indexed by key and by cursor.
     replaying: WatchIndex,
     cursors: BTreeSet<(i64, u32)>,
-    /// The streams that wait for pages, in turn.
+    /// Round-robin queue of the streams waiting for a page.
     turns: VecDeque<StreamId>,
     /// The page that another thread is reading.
     asked: Option<PageRequest>,
-    /// When each stream that wants progress notifications is due.
+    /// The next progress notification time of each stream that requested them.
     ticks: BTreeSet<(Instant, StreamId)>,
-    /// The watchers that have collected events.
+    /// The watchers with pending events.
     touched: Vec<u32>,
     out: Vec<(StreamId, WatchResponse)>,
 }
 
 impl WatchDispatcher {
-    /// No watches, over a machine whose newest revision is `head`. The seed spreads progress notifications.
+    /// Creates an empty dispatcher for a keyspace at revision `head`. `seed` drives the jitter of progress notifications.
     pub fn new(head: i64, options: WatchServerSettings, seed: u64) -> WatchDispatcher {
         WatchDispatcher {
             options,
@@ -128,15 +129,15 @@ impl WatchDispatcher {
         }
     }
 
-    /// Opens a stream. Its id was never used before.
+    /// Opens a stream. Ids must not be reused.
     pub fn open(&mut self, now: Instant, id: StreamId) {
         let tenth = self.options.progress_interval / 10;
         let interval = self.options.progress_interval + self.chance.between(Duration::ZERO, tenth);
         let before = self.streams.insert(id, Stream::new(now, interval));
-        assert!(before.is_none(), "{id:?} is open already");
+        assert!(before.is_none(), "{id:?} is already open");
     }
 
-    /// Closes a stream: its watchers are gone.
+    /// Closes a stream and removes its watchers.
     pub fn close(&mut self, id: StreamId) {
         let Some(stream) = self.streams.get(&id) else { return };
         for slot in stream.watchers.values().copied().collect::<Vec<_>>() {
@@ -145,12 +146,12 @@ impl WatchDispatcher {
         self.streams.remove(&id);
     }
 
-    /// Says that a watcher is not created.
+    /// Queues the rejection of a create request.
     pub fn refuse(&mut self, stream: StreamId, why: WatchRefusal) {
         self.say(stream, WatchResponse { watch_id: NOBODY, revision: self.head, what: WatchPayload::Refused(why) });
     }
 
-    /// Creates a watcher, or says why not. Nothing happens on a stream that is closed, here and below.
+    /// Creates a watcher or queues a rejection. Like the methods below, it ignores closed streams.
     pub fn create(&mut self, now: Instant, stream: StreamId, request: CreateWatchRequest) {
         let head = self.head;
         let Some(interest) = WatchTarget::new(&request.key, &request.range_end) else {
@@ -187,27 +188,27 @@ impl WatchDispatcher {
         }
     }
 
-    /// Cancels a watcher. One that does not exist is not answered, as in etcd.
+    /// Cancels a watcher. An unknown id gets no response, as in etcd.
     pub fn cancel(&mut self, stream: StreamId, id: i64) {
         let Some(&slot) = self.streams.get(&stream).and_then(|stream| stream.watchers.get(&id)) else { return };
         self.forget(slot);
         self.say(stream, WatchResponse { watch_id: id, revision: self.head, what: WatchPayload::Canceled });
     }
 
-    /// A stream's client has taken so many bytes ([`WatchResponse::weight`]). To be told at the latest when they are a quarter of
-    /// [`WatchServerSettings::room_min`].
+    /// Releases buffer space after the client has consumed `bytes` ([`WatchResponse::weight`]). Call it at least once per quarter
+    /// of [`WatchServerSettings::buffer_bytes_min`] consumed.
     pub fn took(&mut self, stream: StreamId, bytes: usize) {
         let Some(held) = self.streams.get_mut(&stream).map(|stream| &mut stream.held) else { return };
-        *held = held.checked_sub(bytes).expect("no more is taken than was given");
+        *held = held.checked_sub(bytes).expect("released bytes do not exceed buffered bytes");
         self.queue(stream);
     }
 
-    /// What is to be sent, in order.
+    /// Drains the queued responses in order.
     pub fn responses(&mut self) -> vec::Drain<'_, (StreamId, WatchResponse)> {
         self.out.drain(..)
     }
 
-    /// When to call [`WatchDispatcher::advance`] and [`WatchDispatcher::replay`] if nothing else comes first; the clock's start: at once.
+    /// The latest time to call [`WatchDispatcher::advance`] and [`WatchDispatcher::replay`]. `Instant::ZERO` means immediately.
     pub fn deadline(&self) -> Instant {
         if self.asked.is_none() && !self.turns.is_empty() {
             return Instant::ZERO;
@@ -215,17 +216,17 @@ impl WatchDispatcher {
         self.ticks.first().map_or(Instant::NEVER, |&(at, _)| at)
     }
 
-    /// Streams that are open.
+    /// The number of open streams.
     pub fn streams(&self) -> usize {
         self.streams.len()
     }
 
-    /// Watchers.
+    /// The number of watchers.
     pub fn watchers(&self) -> usize {
         self.watchers.len()
     }
 
-    /// Watchers that are behind.
+    /// The number of unsynced watchers.
     pub fn behind(&self) -> usize {
         self.watchers.len() - self.synced.len()
     }
@@ -237,42 +238,42 @@ impl WatchDispatcher {
         self.out.push((stream, response));
     }
 
-    /// How many bytes a stream may hold: its share of what all may hold.
+    /// Each stream's share of the total buffer capacity, in bytes.
     fn room(&self) -> usize {
         let WatchServerSettings { room_min, room_max, room_total, .. } = self.options;
         (room_total / self.streams.len().max(1)).clamp(room_min, room_max.max(room_min))
     }
 
-    /// Whether a stream holds as much as it may. What goes over the edge is one response.
+    /// Whether a stream's buffer is full. It can overshoot by one response.
     fn is_full(&self, stream: StreamId) -> bool {
         self.streams.get(&stream).is_none_or(|stream| stream.held >= self.room())
     }
 
-    /// Puts a watcher where one of its pace belongs.
+    /// Adds a watcher to the indexes for its sync state.
     fn enter(&mut self, slot: u32) {
         let watcher = &self.watchers[slot];
         let (stream, cursor) = (watcher.stream, watcher.cursor);
         match watcher.pace {
             SyncState::Synced => self.synced.insert(&watcher.interest, slot),
             SyncState::Waiting => {
-                self.streams.get_mut(&stream).expect("its watchers end first").waiting.insert((cursor, slot));
+                self.streams.get_mut(&stream).expect("stream outlives its watchers").waiting.insert((cursor, slot));
                 self.queue(stream);
             }
             SyncState::Replaying => {
                 self.replaying.insert(&watcher.interest, slot);
                 self.enter_cursor(slot);
             }
-            SyncState::Served => unreachable!("only what replays is served"),
+            SyncState::Served => unreachable!("Served is entered only from Replaying"),
         }
     }
 
-    /// Takes it from there.
+    /// Removes a watcher from the indexes for its sync state.
     fn leave(&mut self, slot: u32) {
         let watcher = &self.watchers[slot];
         match watcher.pace {
             SyncState::Synced => self.synced.remove(&watcher.interest, slot),
             SyncState::Waiting => {
-                let stream = self.streams.get_mut(&watcher.stream).expect("its watchers end first");
+                let stream = self.streams.get_mut(&watcher.stream).expect("stream outlives its watchers");
                 stream.waiting.remove(&(watcher.cursor, slot));
             }
             SyncState::Replaying => {
@@ -283,7 +284,6 @@ impl WatchDispatcher {
         }
     }
 
-    /// Changes a watcher's pace.
     fn go(&mut self, slot: u32, pace: SyncState, cursor: i64) {
         self.leave(slot);
         let watcher = &mut self.watchers[slot];
@@ -291,19 +291,18 @@ impl WatchDispatcher {
         self.enter(slot);
     }
 
-    /// Removes a watcher.
     fn forget(&mut self, slot: u32) {
         self.leave(slot);
         let watcher = self.watchers.remove(slot);
         self.key_bytes -= watcher.interest.bytes();
-        let stream = self.streams.get_mut(&watcher.stream).expect("its watchers end first");
+        let stream = self.streams.get_mut(&watcher.stream).expect("stream outlives its watchers");
         stream.watchers.remove(&watcher.id);
         if watcher.progress_notify {
             self.notify_no_more(watcher.stream);
         }
     }
 
-    /// Gives a stream a turn, if there is something to read for it and room to put it.
+    /// Queues a stream for replay if it has unsynced watchers and buffer capacity.
     fn queue(&mut self, id: StreamId) {
         if self.is_full(id) {
             return;
@@ -315,25 +314,25 @@ impl WatchDispatcher {
         }
     }
 
-    /// Checks the invariants: for tests and simulation, which do so often. Most watchers are synced, and cost one look.
+    /// Asserts the invariants. Tests and simulation call this often, so a synced watcher, the common case, costs only one lookup.
     pub fn check(&self) {
         let (mut behind, mut watchers, mut key_bytes) = (0, 0, 0);
         for (&id, stream) in &self.streams {
             behind += stream.waiting.len() + stream.replaying.len();
             watchers += stream.watchers.len();
-            assert!(stream.queued || !stream.is_behind() || stream.held >= self.options.room_min, "{id:?} waits for nothing");
+            assert!(stream.queued || !stream.is_behind() || stream.held >= self.options.room_min, "{id:?} should be queued for replay");
             let (mut waiting, mut replaying, mut notified) = (0, 0, 0);
             for (&watch_id, &slot) in &stream.watchers {
                 let watcher = &self.watchers[slot];
                 assert_eq!((watcher.stream, watcher.id), (id, watch_id));
-                assert!(watcher.pace == SyncState::Synced || watcher.cursor <= self.head, "who is behind has something to hear");
-                assert!(watcher.gathered.is_empty(), "what was gathered was said");
+                assert!(watcher.pace == SyncState::Synced || watcher.cursor <= self.head, "unsynced watcher's cursor is past the head");
+                assert!(watcher.gathered.is_empty(), "watcher has unflushed events");
                 waiting += usize::from(watcher.pace == SyncState::Waiting);
                 replaying += usize::from(watcher.pace == SyncState::Replaying);
                 notified += usize::from(watcher.progress_notify);
                 key_bytes += watcher.interest.bytes();
             }
-            // As many places as watchers, and each that of another: so every watcher has its own.
+            // Equal counts, plus a distinct watcher for each entry, prove that every watcher has an entry.
             assert_eq!((stream.waiting.len(), stream.replaying.len()), (waiting, replaying));
             let is_of = |&(cursor, slot): &(i64, u32), pace| {
                 let watcher = &self.watchers[slot];

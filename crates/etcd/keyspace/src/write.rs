@@ -1,4 +1,4 @@
-//! Writing: the changes of one command, all at one revision.
+//! Applies the writes of one command, all at one revision.
 
 use crate::deferred::DeferredRead;
 use crate::index::DeletedKey;
@@ -12,21 +12,21 @@ use crate::{
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A write in progress. It makes the revision after the newest, but only if it changes something.
+/// A write in progress. It creates the next revision only if it changes something.
 pub(crate) struct WriteInProgress<'a, V> {
     pub(crate) keyspace: &'a mut Keyspace<V>,
-    /// The next change.
+    /// The revision of the next change.
     at: Revision,
 }
 
 /// The progress of a deletion.
 #[derive(Debug, Default)]
 pub(crate) struct DeletionProgress {
-    /// The key to go on with.
+    /// The key to resume from.
     next: Option<Bytes>,
     deleted: i64,
     prev_kvs: Vec<KeyValue>,
-    /// In place of `prev_kvs`, if those are many.
+    /// Replaces `prev_kvs` for large deletes.
     deferred: Option<DeferredRead>,
 }
 
@@ -36,33 +36,33 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         WriteInProgress::resume(keyspace, at)
     }
 
-    /// Goes on with a write that has come to `at`.
+    /// Resumes a write whose next change is at `at`.
     pub(crate) fn resume(keyspace: &'a mut Keyspace<V>, at: Revision) -> WriteInProgress<'a, V> {
         WriteInProgress { keyspace, at }
     }
 
-    /// Where it has come to.
+    /// The revision of the next change.
     pub(crate) fn at(&self) -> Revision {
         self.at
     }
 
-    /// The newest revision, as this write sees it: its own once it has changed something.
+    /// The current revision as seen by this write: the new one once it has made a change.
     pub(crate) fn revision(&self) -> i64 {
         if self.at.sub == 0 { self.at.main - 1 } else { self.at.main }
     }
 
-    /// What this write sees: everything before it, and its own changes.
+    /// A view that includes this write's own changes.
     pub(crate) fn view(&self) -> BorrowedKeyspaceView<'_, V> {
         BorrowedKeyspaceView { revision: self.revision(), ..self.keyspace.view() }
     }
 
-    /// Makes the revision, if there is one to make; returns the newest.
+    /// Publishes the new revision, if anything changed. Returns the current revision.
     pub(crate) fn finish(self) -> i64 {
         self.keyspace.revision = self.revision();
         self.keyspace.revision
     }
 
-    /// Puts a key. What could be wrong with it was checked before ([`Keyspace::check_put`]).
+    /// Puts a key. The request must already be validated ([`Keyspace::check_put`]).
     pub(crate) fn put(&mut self, request: &PutRequest) -> PutAnswer {
         self.keyspace.tally.puts += 1;
         let mut answer = PutAnswer { revision: self.at.main, prev_kv: None };
@@ -70,8 +70,8 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         let before;
         if request.prev_kv || request.ignore_value || request.ignore_lease {
             before = self.get(&request.key);
-            // A transaction may have deleted the key since it was checked, by a delete "from here on" that etcd's check overlooks.
-            // etcd's server stops at that; here such a put keeps what it was sent with.
+            // The transaction may have removed the key after validation, with an open-ended delete that etcd's check misses. etcd
+            // crashes in that case. Quorate uses the request's value and lease.
             if let Some(before) = &before {
                 if request.ignore_value {
                     value = &before.value;
@@ -89,7 +89,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         answer
     }
 
-    /// Deletes a key or a range, or a part of it. `None` if there is more.
+    /// Runs one step of a delete. Returns `None` if unfinished.
     pub(crate) fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
@@ -129,7 +129,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         }
     }
 
-    /// Deletes the keys of a lease that ends, in order, so that all members give them the same sub-revisions. False if there is more.
+    /// Deletes a revoked lease's keys in order, so that all members assign the same sub-revisions. Returns false if unfinished.
     pub(crate) fn delete_keys_of(&mut self, lease: i64) -> bool {
         while self.keyspace.room > 0 {
             let Some(key) = self.keyspace.leases.take_key(lease) else { return true };
@@ -138,8 +138,9 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         false
     }
 
-    /// Deletes up to `most` keys in `range`, in order, while there is room, and takes them off their leases. Calls `deleted` with the revision of
-    /// each key's last write. Returns how many there were, and the key to go on with, if there is more.
+    /// Deletes up to `limit` keys in `range` in order, within the step budget, and detaches them from their leases. Calls
+    /// `on_deleted` with the revision of each key's last put. Returns the number deleted and, if unfinished, the key to resume
+    /// from.
     fn delete(&mut self, range: KeyRange<'_>, most: usize, mut deleted: impl FnMut(Revision)) -> (i64, Option<Bytes>) {
         let Keyspace { index, values, leases, room, .. } = &mut *self.keyspace;
         let budget = most.min(*room);
@@ -185,7 +186,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Why a put of its own is refused. Within a transaction the two are checked the other way round, as in etcd.
+    /// Validates a standalone put. As in etcd, a transaction runs the two checks in the opposite order.
     pub(crate) fn check_put(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         self.check_lease(request)?;
         self.check_ignored(request)
@@ -198,7 +199,7 @@ impl<V: ValueStore> Keyspace<V> {
         Ok(())
     }
 
-    /// What is to be kept must be there.
+    /// `ignore_value` and `ignore_lease` require an existing key.
     pub(crate) fn check_ignored(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         if (request.ignore_value || request.ignore_lease) && !self.index.history(&request.key).is_some_and(|h| h.is_alive()) {
             return Err(KeyspaceError::KeyNotFound);

@@ -1,4 +1,4 @@
-//! Users, roles, and what they may do: what etcd's members agree on.
+//! Users, roles and permissions: the auth state that etcd members replicate.
 
 use crate::kit::{Machine, bytes, compare, delete, put, range, txn};
 use bytes::Bytes;
@@ -49,7 +49,7 @@ fn read_by(machine: &Machine, user: &str, query: Query) -> AnswerOrError {
 const DENIED: AnswerOrError = Err(KeyspaceError::Auth(AuthError::PermissionDenied));
 const NOBODY: AnswerOrError = Err(KeyspaceError::Auth(AuthError::UserEmpty));
 
-/// `root`, `alice`, who reads a to c and writes b, and `bob`, who may do nothing; rights are judged.
+/// Auth is enabled, with users `root`, `alice` (reads a to c, writes b) and `bob` (no permissions).
 fn machine() -> Machine {
     let mut machine = Machine::default();
     add_role(
@@ -79,7 +79,7 @@ fn changes_are_counted_and_faults_have_etcds_names() {
     assert_eq!(revision(&machine), 2);
     ask(&mut machine, grant("root")).unwrap();
     ask(&mut machine, grant("root")).unwrap();
-    assert_eq!(revision(&machine), 3, "what he had he has");
+    assert_eq!(revision(&machine), 3, "granting a role twice is a no-op");
     ask(&mut machine, AuthRequest::Enable).unwrap();
     by(&mut machine, "root", Command::Auth(AuthRequest::Enable)).unwrap();
     assert_eq!(revision(&machine), 3);
@@ -95,7 +95,7 @@ fn changes_are_counted_and_faults_have_etcds_names() {
     as_root(AuthRequest::Disable).unwrap();
     assert_eq!(revision(&machine), 5);
     ask(&mut machine, AuthRequest::Disable).unwrap();
-    assert_eq!(revision(&machine), 5, "there was nothing to switch off");
+    assert_eq!(revision(&machine), 5, "auth was already disabled");
 }
 
 #[test]
@@ -166,9 +166,9 @@ fn who_was_known_before_a_change_has_to_be_known_anew() {
     assert_eq!(machine.apply(Command::By(before.clone(), Box::new(Command::Put(put("b", "x"))))), old);
     let query = |revision| Query::By { user: bytes("alice"), revision, query: Box::new(Query::Range(range("b", ""))) };
     assert_eq!(machine.keyspace.read(query(Some(before.revision))), old);
-    assert_eq!(machine.keyspace.read(query(Some(before.revision + 2))), old, "this member is behind");
+    assert_eq!(machine.keyspace.read(query(Some(before.revision + 2))), old, "the member's auth revision lags the token's");
     assert!(machine.keyspace.read(query(None)).is_ok());
-    // Only for keys: root goes on with the token that it has.
+    // Only key access checks the auth revision, so root's old token still works here.
     let may =
         Query::By { user: bytes("root"), revision: Some(before.revision), query: Box::new(Query::May(PermissionQuery::Root)) };
     assert!(machine.keyspace.read(may).is_ok());
@@ -233,7 +233,7 @@ fn log_ins_are_told_to_who_keeps_account() {
     let mut machine = machine();
     let login = |user: &str| AuthRequest::Authenticate { user: bytes(user), token: bytes("token") };
     ask(&mut machine, login("alice")).unwrap();
-    assert_eq!(machine.keyspace.take_login_news(), [], "nobody had asked before");
+    assert_eq!(machine.keyspace.take_login_news(), [], "events are recorded only after the first poll");
     let revision = machine.keyspace.auth().revision;
     let after = machine.keyspace.applied().index;
     assert_eq!(ask(&mut machine, login("alice")), Ok(AuthAnswer::LoggedIn { revision, after }));
@@ -261,7 +261,7 @@ fn a_leader_ends_leases_in_the_name_of_root() {
     machine.keyspace.lead(begin);
     let due = machine.keyspace.due(begin + std::time::Duration::from_secs(60));
     assert!(matches!(&due[..], [Command::By(caller, _)] if caller.user == bytes("root")), "{due:?}");
-    // Meanwhile somebody changes a role.
+    // The auth revision changes before the revocation is applied.
     by(&mut machine, "root", Command::Auth(AuthRequest::RoleAdd { name: bytes("more") })).unwrap();
     due.into_iter().for_each(|command| drop(machine.apply(command).unwrap()));
     assert_eq!(machine.keyspace.leases().count(), 0);
@@ -278,9 +278,9 @@ fn users_and_roles_are_in_snapshots_and_in_the_head_of_a_data_file() {
     let head = machine.keyspace.flush().head;
     assert_eq!(&SnapshotHead::decode(&head).unwrap().auth, machine.keyspace.auth());
     for length in 0..head.len() {
-        // Between two frames it could be the head of a store with less in it: whoever keeps it keeps a checksum.
+        // Truncation at a frame boundary can yield a valid head of a smaller store. The storage layer's checksum detects that.
         let part = SnapshotHead::decode(&head.slice(..length));
-        assert!(part.is_err() || part.is_ok_and(|part| part.auth != *machine.keyspace.auth()), "of {length} bytes");
+        assert!(part.is_err() || part.is_ok_and(|part| part.auth != *machine.keyspace.auth()), "truncated to {length} bytes");
     }
 }
 

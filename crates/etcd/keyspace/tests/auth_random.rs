@@ -1,4 +1,4 @@
-//! Rights, against a model that knows nothing of merged ranges: it tries every place at which anything could begin or end.
+//! Tests authorization against a model that probes every range boundary instead of merging ranges.
 
 use crate::auth::{add_role, add_user, ask, by};
 use crate::kit::Machine;
@@ -13,7 +13,7 @@ use proptest::prelude::*;
 const USERS: [&str; 3] = ["u0", "u1", "u2"];
 const ROLES: [&str; 3] = ["r0", "r1", "r2"];
 
-/// Keys that are near each other.
+/// Keys that sort close together.
 fn key() -> impl Strategy<Value = Bytes> {
     prop_oneof![Just("a"), Just("a\0"), Just("b"), Just("ba"), Just("c"), Just("d")]
         .prop_map(|key| Bytes::from_static(key.as_bytes()))
@@ -28,7 +28,7 @@ fn permission() -> impl Strategy<Value = Permission> {
     (kind, key(), range_end()).prop_map(|(kind, key, range_end)| Permission { kind, key, range_end })
 }
 
-/// A range that does not end before it begins: who may ask for such a one depends on more than lists (`auth/reversed_range.rs`).
+/// Generates no reversed ranges: their authorization depends on more than the permission lists (`auth/reversed_range.rs`).
 fn range() -> impl Strategy<Value = (Bytes, Bytes)> {
     (key(), range_end()).prop_map(|(key, end)| match &end[..] {
         b"" | b"\0" => (key, end),
@@ -83,7 +83,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the steps have come to, as lists.
+/// Permissions by role, and roles by user.
 #[derive(Default)]
 struct Model {
     permissions: [Vec<Permission>; 3],
@@ -112,7 +112,7 @@ impl Model {
         let permissions =
             || self.roles[user].iter().flat_map(|&role| &self.permissions[role]).filter(|one| kinds.contains(&one.kind));
         let is_covered = |at: &Bytes| permissions().any(|one| holds(&one.key, &one.range_end, at));
-        // Between two of these places nothing begins and nothing ends.
+        // Coverage is constant between adjacent boundaries.
         let places = permissions().flat_map(|one| [one.key.clone(), next(&one.key), one.range_end.clone()]);
         is_covered(key) && places.filter(|at| !at.is_empty() && at != "\0" && holds(key, range_end, at)).all(|at| is_covered(&at))
     }
@@ -146,7 +146,7 @@ fn command(op: &Op) -> Command {
         Op::DeleteRange(delete) => Command::DeleteRange(delete),
         Op::Range(range) => Command::Range(range),
         Op::Txn(txn) => Command::Txn(txn),
-        Op::Empty => unreachable!("none is made"),
+        Op::Empty => unreachable!("empty ops are not generated"),
     }
 }
 
@@ -176,7 +176,7 @@ fn run(steps: Vec<Step>) {
                 let request = AuthRequest::RoleGrantPermission { name: role(number), permission: Some(permission.clone()) };
                 if root(&mut machine, request) {
                     let of_role = &mut model.permissions[number];
-                    // etcd changes the first of a key, if it is for the same range.
+                    // etcd updates the first permission with this key in place if its range end matches too.
                     let first = of_role.iter_mut().find(|one| one.key == permission.key);
                     match first {
                         Some(first) if first.range_end == permission.range_end => first.kind = permission.kind,
@@ -206,7 +206,7 @@ fn run(steps: Vec<Step>) {
                 let answer = by(&mut machine, USERS[who], command(&op));
                 let denied = answer == Err(KeyspaceError::Auth(AuthError::PermissionDenied));
                 assert_eq!(!denied, expected, "{} {op:?}: {answer:?}", USERS[who]);
-                assert!(!denied || machine.keyspace.revision() == before, "what is denied changes nothing");
+                assert!(!denied || machine.keyspace.revision() == before, "a denied request changed the revision");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What is refused before it goes anywhere: the same fault as etcd names.
+//! Request validation returns the same errors as etcd.
 
 use crate::kit::{bytes, compare, delete, put, range, txn};
 use keyspace::{
@@ -45,7 +45,7 @@ fn a_transaction_has_at_most_so_many_operations_and_its_levels_share_them() {
     for request in [txn(compares(129), vec![], vec![]), then(ranges(129)), txn(vec![], vec![], ranges(129))] {
         assert_eq!(refused(&request), Some(KeyspaceError::TooManyOps));
     }
-    // One operation for the nested transaction leaves 127 for what is in it.
+    // The nested transaction counts as one operation, which leaves 127 for its contents.
     assert_eq!(refused(&then(vec![Op::Txn(then(ranges(127)))])), None);
     assert_eq!(refused(&then(vec![Op::Txn(then(ranges(128)))])), Some(KeyspaceError::TooManyOps));
     assert_eq!(refused(&then(vec![Op::Txn(then(ranges(100))), Op::Txn(then(ranges(100)))])), None);
@@ -55,11 +55,11 @@ fn a_transaction_has_at_most_so_many_operations_and_its_levels_share_them() {
 fn the_first_fault_is_named() {
     let no_key = compare("", CompareFieldAndValue::Version(0), CompareOperator::Equal);
     let too_many = then(vec![Op::Empty; 129]);
-    assert_eq!(refused(&too_many), Some(KeyspaceError::TooManyOps), "the number before what they are");
+    assert_eq!(refused(&too_many), Some(KeyspaceError::TooManyOps), "the op count is checked first");
     assert_eq!(refused(&txn(vec![no_key], vec![Op::Empty], vec![])), Some(KeyspaceError::EmptyKey));
     assert_eq!(refused(&txn(vec![], vec![Op::Empty], puts(&[""]))), Some(KeyspaceError::KeyNotFound));
     let twice_and_keyless = txn(vec![], puts(&["a", "a"]), puts(&[""]));
-    assert_eq!(refused(&twice_and_keyless), Some(KeyspaceError::EmptyKey), "each by itself before all together");
+    assert_eq!(refused(&twice_and_keyless), Some(KeyspaceError::EmptyKey), "ops are validated before the duplicate check");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn a_key_changes_once() {
     let duplicate = Some(KeyspaceError::DuplicateKey);
     assert_eq!(refused(&then(puts(&["a", "b"]))), None);
     assert_eq!(refused(&then(puts(&["a", "b", "a"]))), duplicate);
-    assert_eq!(refused(&txn(vec![], puts(&["a"]), puts(&["a"]))), None, "only one branch is done");
+    assert_eq!(refused(&txn(vec![], puts(&["a"]), puts(&["a"]))), None, "only one branch executes");
     for (key, end, expected) in [
         ("b", "", duplicate.clone()),
         ("a", "c", duplicate.clone()),
@@ -75,7 +75,7 @@ fn a_key_changes_once() {
         ("a", "b", None),
         ("c", "", None),
         ("c", "a", None),
-        // etcd's check does not know that this end means all that follow.
+        // etcd's check does not treat this range end as open-ended.
         ("a", "\0", None),
     ] {
         let request = then(vec![Op::Put(put("b", "")), del(key, end)]);
@@ -123,20 +123,20 @@ fn a_key_changes_once_across_levels() {
     let put_in = |key| nested(puts(&[key]), vec![]);
     let del_in = |key| nested(vec![del(key, "")], vec![]);
     let outer = |ops: Vec<Op>| refused(&then(ops));
-    assert_eq!(outer(vec![nested(puts(&["a"]), puts(&["a"]))]), None, "then and else of one child");
+    assert_eq!(outer(vec![nested(puts(&["a"]), puts(&["a"]))]), None, "two branches of one nested txn");
     assert_eq!(outer(vec![put_in("a"), put_in("a")]), duplicate);
     assert_eq!(outer(vec![put_in("a"), Op::Put(put("a", ""))]), duplicate);
     assert_eq!(outer(vec![nested(vec![], puts(&["a"])), put_in("a")]), duplicate);
     assert_eq!(outer(vec![put_in("a"), del("a", "b")]), duplicate);
     assert_eq!(outer(vec![del_in("a"), put_in("a")]), duplicate);
     assert_eq!(outer(vec![Op::Put(put("a", "")), del_in("a")]), duplicate);
-    assert_eq!(outer(vec![put_in("a"), del_in("a")]), None, "etcd looks at a put before the later children's deletes");
-    assert_eq!(outer(vec![Op::Txn(then(vec![put_in("a")])), put_in("a")]), duplicate, "two levels down");
+    assert_eq!(outer(vec![put_in("a"), del_in("a")]), None, "etcd checks a put before the deletes of later nested txns");
+    assert_eq!(outer(vec![Op::Txn(then(vec![put_in("a")])), put_in("a")]), duplicate, "nested two levels deep");
 }
 
 #[test]
 fn a_large_transaction_is_checked_in_good_time() {
-    // Four levels of branching below the limit of 128: some 200,000 operations, as many as a request may have bytes for.
+    // Four nesting levels within the limit of 128: roughly 200,000 operations, as many as fit the request size limit.
     fn level(depth: usize, number: &mut usize) -> TxnRequest {
         let mut ops = |count: usize| -> Vec<Op> {
             (0..count)

@@ -1,4 +1,4 @@
-//! Leases' clocks: a lease never ends before its time, always ends after it, and what it had left survives its leader.
+//! Lease timers: a lease never expires early, always expires eventually, and keeps its remaining TTL across leader changes.
 
 use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
 use keyspace::{
@@ -15,7 +15,7 @@ fn at(seconds: u64) -> Instant {
     Instant::ZERO + Duration::from_secs(seconds)
 }
 
-/// A cluster with one clock: a log, of which some is committed, and machines that have applied some of that.
+/// A model cluster with a shared clock and log. Each state machine has applied a prefix of the committed entries.
 struct Cluster {
     now: Instant,
     log: Vec<Entry>,
@@ -24,9 +24,9 @@ struct Cluster {
     term: u64,
     leader: usize,
     leads: bool,
-    /// Until when each lease was promised to live.
+    /// Earliest permitted expiry of each lease.
     promised: BTreeMap<i64, Instant>,
-    /// Renewals that wait for their checkpoint of 0: which, until when it will have been promised, in which term, at which index.
+    /// Renewals waiting for their zero checkpoint to commit: (lease id, new expiry, term, index).
     clearing: Vec<(i64, Instant, u64, usize)>,
 }
 
@@ -34,7 +34,7 @@ struct Cluster {
 struct Entry {
     term: u64,
     command: Option<Command>,
-    /// Whether a client wanted it, and not time.
+    /// Whether a client proposed the entry, rather than a lease timer.
     wanted: bool,
 }
 
@@ -59,7 +59,7 @@ impl Cluster {
         self.machines.iter_mut().for_each(|machine| machine.set_lease_settings(settings));
     }
 
-    /// Another leader, who has `kept` of what was not committed.
+    /// Elects `leader`, whose log retains `kept` uncommitted entries.
     fn elect(&mut self, leader: usize, kept: usize) {
         self.machines[self.leader].abandon();
         let kept = self.committed + kept.min(self.log.len() - self.committed);
@@ -84,7 +84,7 @@ impl Cluster {
         true
     }
 
-    /// Commits this much more.
+    /// Commits up to `entries` more entries.
     fn commit(&mut self, entries: usize) {
         let upto = self.log.len().min(self.committed + entries);
         while self.committed < upto {
@@ -93,12 +93,12 @@ impl Cluster {
             match command {
                 Some(Command::LeaseGrant(LeaseGrantRequest { id, ttl })) if !self.exists(id) => {
                     self.promised.insert(id, self.now + Duration::from_secs(ttl.max(2) as u64));
-                    // What was promised to the lease that had this id before is not for this one.
+                    // Drop pending renewals of an earlier lease with the same id.
                     self.clearing.retain(|clearing| clearing.0 != id);
                 }
                 Some(Command::LeaseRevoke { id }) if self.exists(id) && !wanted => {
                     let promised = self.promised[&id];
-                    assert!(self.now >= promised, "lease {id} was to live until {promised}, and ends at {}", self.now);
+                    assert!(self.now >= promised, "lease {id} was valid until {promised} but expired at {}", self.now);
                 }
                 _ => {}
             }
@@ -119,11 +119,11 @@ impl Cluster {
     }
 
     fn promise(&mut self, id: i64, until: Instant) {
-        let promised = self.promised.get_mut(&id).expect("a lease that was granted");
+        let promised = self.promised.get_mut(&id).expect("lease was granted");
         *promised = until.max(*promised);
     }
 
-    /// The others follow at their own pace; whoever leads next has caught up by then.
+    /// Followers apply lazily: a member catches up when it is elected.
     fn apply(&mut self, member: usize, upto: usize) {
         let machine = &mut self.machines[member];
         machine.tell_time(self.now, WallTime::default());
@@ -150,7 +150,7 @@ impl Cluster {
         }
     }
 
-    /// As the server does it.
+    /// Renews a lease the way the server does.
     fn renew(&mut self, id: i64) -> Option<Renewal> {
         let leader = self.leader;
         self.machines[leader].tell_time(self.now, WallTime::default());
@@ -169,13 +169,13 @@ impl Cluster {
                     self.promise(id, until);
                 }
             }
-            Renewal::Expired => assert!(self.now >= self.promised[&id], "lease {id} ran out early"),
+            Renewal::Expired => assert!(self.now >= self.promised[&id], "lease {id} expired early"),
             Renewal::NotLeader => assert!(!self.leads),
         }
         Some(renewal)
     }
 
-    /// Lets the leader's clocks be looked at, as often as they ask for it, until `end`.
+    /// Advances time by `duration`, polling the leader's lease timers at each deadline.
     fn pass(&mut self, span: Duration, commits: bool) {
         let end = self.now + span;
         loop {
@@ -186,12 +186,12 @@ impl Cluster {
             }
             self.now = self.now.max(deadline);
             let due = self.machines[leader].due(self.now);
-            assert!(self.machines[leader].deadline() > self.now, "it asks for the same again and again");
+            assert!(self.machines[leader].deadline() > self.now, "the deadline did not advance");
             for command in due {
                 let mut open = self.log[self.committed..].iter().filter(|entry| entry.term == self.term);
                 let twice =
                     matches!(command, Command::LeaseRevoke { .. }) && open.any(|entry| entry.command.as_ref() == Some(&command));
-                assert!(!twice, "{command:?} is in the log already");
+                assert!(!twice, "{command:?} is already in the log");
                 assert!(self.append(command, false));
             }
             if commits {
@@ -212,7 +212,7 @@ enum Step {
     Revoke(i64),
     Renew(i64),
     Commit(usize),
-    /// Milliseconds, and whether what is proposed meanwhile is committed at once.
+    /// Milliseconds, and whether proposals made in that time commit immediately.
     Pass(u64, bool),
     Elect(usize, usize),
 }
@@ -236,14 +236,15 @@ proptest! {
     #[test]
     fn no_lease_ends_early_and_none_lives_for_ever(steps in steps()) {
         let mut cluster = Cluster::new();
-        // The extension would hide what is lost elsewhere.
+        // The failover extension would mask lost TTL.
         cluster.tell_all(LeaseFailoverSettings { extension: Duration::ZERO, checkpoints: true });
         cluster.settle();
         for step in steps {
             match step {
                 Step::Grant(id, ttl) => drop(cluster.propose(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))),
                 Step::Revoke(id) => drop(cluster.propose(Command::LeaseRevoke { id })),
-                // A linearizable read: what was committed when it was asked is applied, and this leader has committed in its term.
+                // A renewal is a linearizable read: all entries committed before it are applied, and the leader has committed in
+                // its term.
                 Step::Renew(id) if cluster.leads => drop(cluster.renew(id)),
                 Step::Renew(_) => {}
                 Step::Commit(entries) => cluster.commit(entries),
@@ -251,14 +252,14 @@ proptest! {
                 Step::Elect(leader, kept) => cluster.elect(leader, kept),
             }
         }
-        // In the end everything runs out.
+        // Every lease eventually expires.
         cluster.settle();
         for _ in 0..3 {
             cluster.pass(Duration::from_secs(2100), true);
         }
         for id in 1..5 {
             let lives = cluster.exists(id);
-            prop_assert!(!lives, "lease {id} lives for ever");
+            prop_assert!(!lives, "lease {id} never expires");
         }
         for member in 0..MEMBERS {
             cluster.apply(member, cluster.committed);
@@ -266,7 +267,7 @@ proptest! {
         }
     }
 
-    /// A leader that dies gives a silent lease no more than as much again as it had left, and the extension.
+    /// A leader change at most doubles the remaining TTL of an unrenewed lease, plus the extension.
     #[test]
     fn what_was_left_survives_a_change_of_leader(ttl in 2..3000_i64, silent in 0.0..1.0_f64) {
         let mut cluster = Cluster::new();
@@ -277,9 +278,9 @@ proptest! {
         let Some((Some(left), _)) = cluster.left_and_checkpoint(7) else { return Ok(()) };
         cluster.elect(1, 0);
         cluster.settle();
-        let (Some(now_left), _) = cluster.left_and_checkpoint(7).unwrap() else { panic!("it leads") };
-        prop_assert!(now_left >= left, "{now_left} of {left}");
-        prop_assert!(now_left <= (2 * left + 4).min(left + 302), "{now_left} of {left}");
+        let (Some(now_left), _) = cluster.left_and_checkpoint(7).unwrap() else { panic!("the leader reports no remaining TTL") };
+        prop_assert!(now_left >= left, "remaining TTL is {now_left}, was {left}");
+        prop_assert!(now_left <= (2 * left + 4).min(left + 302), "remaining TTL is {now_left}, was {left}");
     }
 }
 
@@ -311,7 +312,7 @@ fn a_lease_gets_back_the_time_in_which_its_leader_was_stalled() {
     cluster.pass(Duration::from_secs(17), true);
     assert!(matches!(cluster.renew(1), Some(Renewal::Renewed { ttl: 10, .. })));
     cluster.pass(Duration::from_secs(11), true);
-    assert!(!matches!(cluster.renew(1), Some(Renewal::Renewed { .. })), "only once");
+    assert!(!matches!(cluster.renew(1), Some(Renewal::Renewed { .. })), "the stall is credited only once");
 }
 
 #[test]
@@ -320,7 +321,7 @@ fn a_renewal_clears_the_checkpoint_before_it_is_answered() {
     cluster.settle();
     cluster.propose(Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 60 }));
     cluster.settle();
-    // On its way, and not applied: the next leader will have it.
+    // The checkpoint is appended but not applied, so the next leader would inherit it.
     cluster.pass(Duration::from_secs(31), false);
     assert_eq!(cluster.left_and_checkpoint(7), Some((Some(29), 0)));
     assert_eq!(cluster.renew(7), Some(Renewal::Renewed { ttl: 60, checkpointed: true }));
@@ -341,7 +342,7 @@ fn a_renewal_reckons_with_a_checkpoint_that_is_decided_and_not_in_the_log_yet() 
     let due = cluster.machines[cluster.leader].due(cluster.now);
     let half = LeaseCheckpoint { id: 7, remaining_ttl: 30 };
     assert_eq!(due, [Command::LeaseCheckpoint(vec![half])]);
-    // What is read is answered before what is due goes into the log.
+    // Reads are served before due commands are appended.
     assert_eq!(cluster.machines[cluster.leader].attend(Query::LeaseRenew { id: 7 }), {
         Ok(Answer::LeaseRenewal(Renewal::Renewed { ttl: 60, checkpointed: true }))
     });
@@ -364,7 +365,7 @@ fn nobody_but_the_leader_keeps_time() {
     assert_eq!(follower.due(at(100)), []);
     assert_eq!(follower.attend(Query::LeaseRenew { id: 7 }), Ok(Answer::LeaseRenewal(Renewal::NotLeader)));
     follower.lead(at(100));
-    assert_eq!(follower.deadline(), at(103), "half of what is left, with the extension");
+    assert_eq!(follower.deadline(), at(103), "half the remaining TTL, including the extension");
     assert_eq!(follower.due(at(106)), [Command::LeaseRevoke { id: 7 }]);
     assert_eq!(follower.attend(Query::LeaseRenew { id: 7 }), Ok(Answer::LeaseRenewal(Renewal::Expired)));
     follower.abandon();
@@ -436,6 +437,6 @@ fn an_end_that_an_alarm_forbids_is_tried_again() {
     assert_eq!(cluster.machines[0].status().alarms, Vec::<Alarm>::new());
     cluster.pass(Duration::from_secs(3), true);
     assert!(!cluster.exists(7));
-    let Ok(Answer::LeaseCounts(tally)) = cluster.machines[0].read(Query::LeaseCounts) else { panic!("no tally") };
+    let Ok(Answer::LeaseCounts(tally)) = cluster.machines[0].read(Query::LeaseCounts) else { panic!("expected lease counts") };
     assert_eq!((tally.granted, tally.revoked, tally.expired), (1, 1, 1));
 }

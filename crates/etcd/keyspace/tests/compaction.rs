@@ -1,4 +1,4 @@
-//! Compaction: at once for readers, little by little for memory.
+//! Compaction takes effect immediately for reads and frees memory incrementally.
 
 use crate::kit::{Machine, all, delete, put};
 use consensus::StateMachine;
@@ -22,7 +22,7 @@ fn the_past_is_gone_at_once() {
         machine.put(put(key, "")).unwrap();
     }
     assert_eq!(machine.compact(6), Err(KeyspaceError::FutureRevision));
-    assert_eq!(machine.compact(4), Ok(5), "the answer's revision is the one now");
+    assert_eq!(machine.compact(4), Ok(5), "the response carries the current revision");
     assert_eq!(at(&machine, 3), Err(KeyspaceError::Compacted));
     assert_eq!(at(&machine, 4), Ok("a b".to_string()));
     assert_eq!(machine.compact(4), Err(KeyspaceError::Compacted));
@@ -32,7 +32,7 @@ fn the_past_is_gone_at_once() {
 
 #[test]
 fn before_the_first_compaction_even_revision_zero_can_be_compacted() {
-    // As in etcd, whose last compaction is at first -1.
+    // As in etcd, where the compact revision starts at -1.
     let mut machine = Machine::default();
     assert_eq!(machine.compact(-1), Err(KeyspaceError::Compacted));
     assert_eq!(machine.compact(0), Ok(1));
@@ -53,7 +53,7 @@ fn a_sweep_frees_what_cannot_be_read_and_nothing_else() {
     machine.compact(revision - 1).unwrap();
     while machine.keyspace.sweep(100) {}
     let after = machine.keyspace.status().db_size;
-    assert!(after * 50 < before, "{before} bytes became {after}");
+    assert!(after * 50 < before, "size went from {before} to {after} bytes");
     assert_eq!(machine.range(RangeRequest { revision: revision - 1, ..all() }).unwrap().count, 100);
     assert_eq!(machine.range(all()).unwrap().count, 50);
 
@@ -85,7 +85,7 @@ fn what_a_compaction_made_unreadable_goes_with_the_sweep_and_not_with_commands()
 fn a_sweep_that_is_overtaken_by_compactions_still_comes_round() {
     let mut machine = Machine::default();
     for round in 0..10 {
-        // Backwards, so that the last compactions free what the sweep passed first.
+        // Write in reverse key order, so that the last compactions free keys that the sweep visited first.
         for key in (0..100).rev() {
             machine.put(put(&format!("{key:03}"), &format!("{round}"))).unwrap();
         }
@@ -115,7 +115,7 @@ fn a_deletion_exactly_at_the_compaction_is_kept_but_not_hashed() {
     other.delete(delete("x", ""));
     other.compact(4).unwrap();
     while other.keyspace.sweep(100) {}
-    // The two differ only in the deletion, which has the size of its key.
+    // The stores differ only in the tombstone, which takes up the size of its key.
     assert_eq!(hash(&machine, 0), hash(&other, 0));
     let size = machine.keyspace.status().db_size;
     machine.put(put("b", "")).unwrap();

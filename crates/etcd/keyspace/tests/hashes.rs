@@ -1,4 +1,4 @@
-//! HashKV, against what etcd 3.5.16 answered to the same commands (its peer port, /members/hashkv).
+//! Compares HashKV with etcd 3.5.16's responses after the same commands (`/members/hashkv` on its peer port).
 
 use crate::kit::{Machine, delete, put, txn};
 use consensus::StateMachine;
@@ -11,7 +11,7 @@ fn hash(machine: &Machine, revision: i64) -> Result<HashKv, KeyspaceError> {
     }
 }
 
-/// Revision now, hash, and last compaction.
+/// Returns (current revision, hash, compact revision).
 fn seen(machine: &Machine, revision: i64) -> (i64, u32, i64) {
     let hash = hash(machine, revision).unwrap();
     (hash.revision, hash.hash, hash.compact_revision)
@@ -40,7 +40,7 @@ fn the_same_history_has_etcds_hash() {
     revoke(&mut machine, 7).unwrap();
     assert_eq!(seen(&machine, 0), (7, 2_512_937_193, 5));
     assert_eq!(seen(&machine, 6), (7, 2_432_639_649, 5));
-    // Without any key left nothing is held against what a compaction kept.
+    // When no keys remain, versions are not filtered against the set that compaction kept.
     machine.delete(delete("\0", "\0"));
     assert_eq!(seen(&machine, 0), (8, 3_805_806_486, 5));
 }
@@ -56,7 +56,7 @@ fn only_what_can_be_read_can_be_hashed() {
     assert_eq!(hash(&machine, 3).unwrap().hash_revision, 3);
 }
 
-/// What `/members/hashkv` answers, in steps of one.
+/// Computes the `/members/hashkv` response with a step size of one.
 fn answered(machine: &mut Machine, revision: i64) -> (i64, u32, i64) {
     let mut hashing = machine.keyspace.begin_hash(revision).unwrap();
     let hash = loop {
@@ -93,7 +93,7 @@ fn a_compactions_hash_is_taken_as_of_the_compaction_before_it_and_remembered() {
     revoke(&mut machine, LEASE).unwrap();
     machine.delete(delete("\0", "\0"));
     assert_eq!(answered(&mut machine, 8), (8, 3_362_147_146, 5));
-    // Of two keys only their deletions are left, and those count here.
+    // Two keys have only tombstones left, and this hash includes them.
     compact(&mut machine, 8);
     assert_eq!(answered(&mut machine, 0), (8, 1_084_519_789, 8));
     assert_eq!(answered(&mut machine, 8), (8, 4_276_597_309, 5));
@@ -102,16 +102,16 @@ fn a_compactions_hash_is_taken_as_of_the_compaction_before_it_and_remembered() {
     compact(&mut machine, 10);
     assert_eq!(answered(&mut machine, 0), (10, 4_185_674_307, 10));
     assert_eq!(answered(&mut machine, 10), (10, 2_424_645_960, 8));
-    assert_eq!(answered(&mut machine, 5), (10, 2_860_450_222, -1), "also of what can no longer be read");
+    assert_eq!(answered(&mut machine, 5), (10, 2_860_450_222, -1), "the cache also serves compacted revisions");
     assert_eq!(machine.keyspace.begin_hash(9).unwrap_err(), KeyspaceError::Compacted);
 
-    // Ten are remembered; that of revision 8, where nothing but a deletion was left, is not for comparison.
+    // Ten hashes are cached. Revision 8 left only tombstones, so its hash is excluded from comparison.
     for revision in 11..=18 {
         machine.put(put("x", "")).unwrap();
         compact(&mut machine, revision);
     }
     assert_eq!(machine.keyspace.begin_hash(5).unwrap_err(), KeyspaceError::Compacted);
-    let Ok(Answer::CompactionHashes(known)) = machine.keyspace.read(Query::CompactionHashes) else { panic!("no list") };
+    let Ok(Answer::CompactionHashes(known)) = machine.keyspace.read(Query::CompactionHashes) else { panic!("expected compaction hashes") };
     assert_eq!(known.iter().map(|hash| hash.hash_revision).collect::<Vec<_>>(), [10, 11, 12, 13, 14, 15, 16, 17, 18]);
 }
 
@@ -128,7 +128,7 @@ fn a_hash_in_progress_sees_the_store_as_it_was() {
     machine.delete(delete("1", "4"));
     machine.compact(23).unwrap();
     while machine.keyspace.sweep(10) && !machine.keyspace.is_sweep_held() {}
-    assert!(machine.keyspace.is_sweep_held(), "what is hashed is still there");
+    assert!(machine.keyspace.is_sweep_held(), "a running hash holds back the sweep");
     let hash = machine.keyspace.read_view().hash_step(&mut hashing, 1000).unwrap();
     assert_eq!((hash.revision, hash.hash, hash.compact_revision), expected);
     machine.keyspace.end_hash(hashing);
@@ -146,7 +146,8 @@ fn a_compaction_that_left_a_deletion_only_is_not_compared() {
     machine.put(put("a", "")).unwrap();
     compact(&mut machine, 2);
     machine.delete(delete("a", ""));
-    // A member that lags is asked before it comes to the compaction at 3, this one after: etcd's two rules do not agree there.
+    // A lagging member hashes before applying the compaction at 3, an up-to-date one after. etcd's two hashing rules disagree
+    // here.
     let before = answered(&mut machine, 3);
     compact(&mut machine, 3);
     let after = answered(&mut machine, 3);
@@ -157,5 +158,5 @@ fn a_compaction_that_left_a_deletion_only_is_not_compared() {
     machine.put(put("b", "")).unwrap();
     machine.delete(delete("b", ""));
     compact(&mut machine, 6);
-    assert_eq!(compactions(&machine), [2, 6], "another key is left");
+    assert_eq!(compactions(&machine), [2, 6], "another key remains");
 }

@@ -1,4 +1,4 @@
-//! Short words for requests, and a machine that counts its own positions.
+//! Request builders, and a state machine wrapper that assigns log positions.
 
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
@@ -24,7 +24,7 @@ pub(crate) fn range(key: &str, range_end: &str) -> RangeRequest {
     RangeRequest { key: bytes(key), range_end: bytes(range_end), ..RangeRequest::default() }
 }
 
-/// All keys.
+/// A range over all keys.
 pub(crate) fn all() -> RangeRequest {
     range("\0", "\0")
 }
@@ -37,7 +37,7 @@ pub(crate) fn txn(compare: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> 
     TxnRequest { compare, success, failure }
 }
 
-/// Reads what was deferred, a key at a time.
+/// Completes a deferred response, reading one key at a time.
 pub(crate) fn complete(view: &ReadView<MemoryValues>, deferred: DeferredAnswer) -> AnswerOrError {
     let (mut answer, cursors) = view.begin_deferred(deferred, 1)?;
     for (list, mut cursor) in answer.key_lists().into_iter().zip(cursors) {
@@ -48,7 +48,7 @@ pub(crate) fn complete(view: &ReadView<MemoryValues>, deferred: DeferredAnswer) 
     Ok(answer)
 }
 
-/// A machine under test.
+/// The state machine under test.
 #[derive(Default)]
 pub(crate) struct Machine {
     pub(crate) keyspace: keyspace::Keyspace,
@@ -102,12 +102,12 @@ impl Machine {
         }
     }
 
-    /// The keys that a range finds, in its order.
+    /// Returns the matching keys in response order, separated by spaces.
     pub(crate) fn keys(&self, request: RangeRequest) -> String {
         keys(&self.range(request).unwrap())
     }
 
-    /// The value of a key, as of a revision; 0: now.
+    /// Returns the value of `key` at `revision` (0 for the latest).
     pub(crate) fn value(&self, key: &str, revision: i64) -> Option<String> {
         let answer = self.range(RangeRequest { revision, ..range(key, "") }).unwrap();
         answer.kvs.first().map(|kv| String::from_utf8(kv.value.to_vec()).unwrap())

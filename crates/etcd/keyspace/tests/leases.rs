@@ -1,4 +1,4 @@
-//! Leases: which keys hang on them, and what their end does.
+//! Leases: key attachment and revocation.
 
 use crate::kit::{Machine, all, bytes, delete, put, range, txn};
 use consensus::StateMachine;
@@ -27,12 +27,12 @@ fn revoke(machine: &mut Machine, id: i64) -> Result<i64, KeyspaceError> {
 #[test]
 fn a_lease_is_granted_once_and_not_for_ever() {
     let mut machine = Machine::default();
-    assert_eq!(machine.grant(7, 1), Ok(2), "the least that is granted");
+    assert_eq!(machine.grant(7, 1), Ok(2), "raised to the minimum TTL");
     assert_eq!(machine.grant(7, 60), Err(KeyspaceError::LeaseExists));
     assert_eq!(machine.grant(8, 9_000_000_001), Err(KeyspaceError::LeaseTtlTooLarge));
     machine.keyspace.set_min_lease_ttl(10);
     assert_eq!(machine.grant(8, 1), Ok(10));
-    assert_eq!(machine.keyspace.revision(), 1, "leases make no revisions");
+    assert_eq!(machine.keyspace.revision(), 1, "a grant does not bump the revision");
     match machine.keyspace.read(Query::Leases) {
         Ok(Answer::Leases { ids, .. }) => assert_eq!(ids, [7, 8]),
         other => panic!("{other:?}"),
@@ -125,7 +125,7 @@ fn a_stored_key_does_not_hold_the_message_that_brought_it() {
     let message = bytes(&"x".repeat(1000));
     let request = PutRequest { key: message.slice(..1), value: message.slice(1..2), ..PutRequest::default() };
     machine.put(request).unwrap();
-    assert!(message.is_unique(), "nobody else holds it");
+    assert!(message.is_unique(), "the store still references the message");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn a_large_value_holds_its_entry_only_if_it_is_most_of_it() {
         let put = PutRequest { key: entry.slice(..1), value: entry.slice(..value_bytes), ..PutRequest::default() };
         let mut command = Command::Put(put);
         command.unshare_minor_values(entry.len());
-        let Command::Put(put) = command else { panic!("it stays a put") };
+        let Command::Put(put) = command else { panic!("expected a put") };
         machine.put(put).unwrap();
         assert_eq!(!entry.is_unique(), is_shared, "{value_bytes} bytes");
     }

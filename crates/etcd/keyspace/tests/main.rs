@@ -1,4 +1,4 @@
-//! What etcd's clients can see of the keyspace, and what its members must agree on.
+//! Tests of the keyspace's client-visible behavior and replicated state.
 
 mod auth;
 mod auth_random;

@@ -13,7 +13,7 @@ fn member(id: u64, url: &str) -> Member {
 fn change(machine: &mut Machine, change: MemberChange) -> Result<(), KeyspaceError> {
     let judged = machine.keyspace.check_member_change(&change);
     let applied = machine.apply(Command::Member(change)).map(drop);
-    assert_eq!(judged, applied, "what is asked before is what happens");
+    assert_eq!(judged, applied, "validation and apply disagree");
     applied
 }
 
@@ -39,11 +39,11 @@ fn a_change_is_judged_alike_by_all() {
     assert_eq!(change(&mut machine, MemberChange::Promote { id: 3 }), Ok(()));
     let update = |id, url: &str| MemberChange::Update { id, peer_urls: vec![url.to_string()], is_learner: false };
     assert_eq!(change(&mut machine, update(1, "http://c")), Err(KeyspaceError::PeerUrlExists));
-    assert_eq!(change(&mut machine, update(1, "http://a")), Ok(()), "its own");
+    assert_eq!(change(&mut machine, update(1, "http://a")), Ok(()), "a member may keep its own URL");
     assert_eq!(change(&mut machine, update(9, "http://z")), Err(KeyspaceError::MemberNotFound));
     assert_eq!(change(&mut machine, MemberChange::Remove { id: 2 }), Ok(()));
     assert_eq!(change(&mut machine, MemberChange::Remove { id: 2 }), Err(KeyspaceError::MemberNotFound));
-    assert_eq!(change(&mut machine, MemberChange::Add(member(2, "http://e"))), Err(KeyspaceError::MemberNotFound), "never back");
+    assert_eq!(change(&mut machine, MemberChange::Add(member(2, "http://e"))), Err(KeyspaceError::MemberNotFound), "a removed id cannot be reused");
     assert_eq!(ids(&machine), (vec![1, 3], vec![2]));
 }
 
@@ -53,7 +53,7 @@ fn a_member_says_its_name_when_it_starts() {
     change(&mut machine, MemberChange::Add(member(1, "http://a"))).unwrap();
     let attributes = |id| Command::MemberAttributes { id, name: "new".into(), client_urls: vec!["http://client".into()] };
     assert_eq!(machine.apply(attributes(1)), Ok(Answer::Done));
-    assert_eq!(machine.apply(attributes(9)), Ok(Answer::Done), "a stranger says nothing");
+    assert_eq!(machine.apply(attributes(9)), Ok(Answer::Done), "an unknown member is ignored");
     let members: Vec<_> = machine.keyspace.members().cloned().collect();
     let expected = Member { name: "new".into(), client_urls: vec!["http://client".into()], ..member(1, "http://a") };
     assert_eq!(members, [expected]);

@@ -1,4 +1,4 @@
-//! A keyspace so simple that it can be seen to be right: every revision is a whole copy of the keys.
+//! A deliberately simple reference keyspace that stores a full copy of all keys per revision.
 
 use bytes::Bytes;
 use keyspace::{
@@ -12,7 +12,7 @@ type State = BTreeMap<Bytes, KeyValue>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Model {
-    /// By revision; those at 0 and 1 are empty.
+    /// Indexed by revision. Revisions 0 and 1 are empty.
     states: Vec<State>,
     compacted: i64,
     pub(crate) leases: BTreeMap<i64, i64>,
@@ -44,7 +44,7 @@ impl Model {
         self.compacted
     }
 
-    /// The keys that hang on a lease.
+    /// Returns the keys attached to `lease`.
     pub(crate) fn attached(&self, lease: i64) -> Vec<Bytes> {
         self.state().values().filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect()
     }
@@ -120,7 +120,7 @@ impl Model {
                 now.changed = now.state.len() < before;
                 Ok(Answer::LeaseRevoke { revision: self.commit(now) })
             }
-            other => panic!("the model knows no {other:?}"),
+            other => panic!("the model does not support {other:?}"),
         }
     }
 
@@ -157,7 +157,7 @@ impl Model {
             kvs.retain(|kv| (min == 0 || of(kv) >= min) && (max == 0 || of(kv) <= max));
         }
         if request.sort_order == SortOrder::Descend {
-            // So that equals are in key order after the reversal.
+            // Keeps ties in key order after the second reversal.
             kvs.reverse();
         }
         match request.sort_target {
@@ -301,7 +301,7 @@ fn holds(state: &State, compare: &Compare) -> bool {
             CompareFieldAndValue::Mod(to) => kv.mod_revision.cmp(to),
             CompareFieldAndValue::Lease(to) => kv.lease.cmp(to),
             CompareFieldAndValue::Value(to) => kv.value.cmp(to),
-            CompareFieldAndValue::Undefined(_) => panic!("the model knows only what the protocol defines"),
+            CompareFieldAndValue::Undefined(_) => panic!("the model does not support undefined compare targets"),
         };
         match compare.relation {
             CompareOperator::Equal => ordering.is_eq(),

@@ -1,11 +1,11 @@
-//! Commands that are applied in parts: what they do to others. That the parts make the same whole is seen in [`crate::random`].
+//! How incrementally applied commands affect other work. [`crate::random`] checks that the result matches a one-step apply.
 
 use crate::kit::{Machine, delete, put};
 use consensus::{Instant, Position, StateMachine, WallTime};
 use keyspace::{Answer, Command, DeleteRangeRequest, Query, Renewal};
 use std::time::Duration;
 
-/// A machine with the keys 1 to 9, which deletes two in one part.
+/// A state machine with keys 1 to 9 that deletes two keys per step.
 fn machine() -> Machine {
     let mut machine = Machine::default();
     for key in 1..10 {
@@ -26,7 +26,7 @@ fn small_commands_of_one_turn_share_the_room_for_a_part() {
     let at = |millis| Instant::ZERO + Duration::from_millis(millis);
     machine.keyspace.tell_time(at(1), WallTime::default());
     assert!(begin(&mut machine, delete("1", "")) && begin(&mut machine, delete("2", "")));
-    assert!(!begin(&mut machine, delete("3", "")), "two in one turn");
+    assert!(!begin(&mut machine, delete("3", "")), "the budget is two keys per iteration");
     assert!(machine.keyspace.continue_apply(&mut Vec::new()).is_some());
     machine.keyspace.tell_time(at(2), WallTime::default());
     assert!(begin(&mut machine, delete("4", "")) && begin(&mut machine, delete("5", "")));

@@ -1,4 +1,4 @@
-//! Random histories, against the model.
+//! Checks random histories against the reference model.
 
 use crate::kit::{Machine, all, bytes, complete};
 use crate::model::Model;
@@ -11,17 +11,16 @@ use keyspace::{
 };
 use proptest::prelude::*;
 
-/// What happens in a random history.
 #[derive(Clone, Debug)]
 enum Step {
     Apply(Command),
     Read(RangeRequest),
-    /// Begins an answer that is made in parts, one with each step that follows.
+    /// Starts an incremental read, which advances with each later step.
     ReadInParts(RangeRequest),
-    /// Takes a view, and reads it when the history has ended.
+    /// Takes a read view and reads it at the end of the history.
     ReadLater(RangeRequest),
     Sweep(usize),
-    /// Begins a snapshot, or goes on with the one in progress.
+    /// Starts a snapshot or continues the current one.
     Snapshot(usize),
 }
 
@@ -41,7 +40,7 @@ fn lease() -> BoxedStrategy<i64> {
     prop_oneof![4 => Just(0i64), 3 => 1i64..4].boxed()
 }
 
-/// Revisions near the beginning, where the histories are.
+/// Generates low revisions, which short histories can reach.
 fn revision() -> BoxedStrategy<i64> {
     prop_oneof![4 => Just(0i64), 1 => Just(-1i64), 6 => 1i64..20, 2 => 20i64..60].boxed()
 }
@@ -130,7 +129,7 @@ fn txn() -> BoxedStrategy<TxnRequest> {
         1 => put().prop_map(Op::Put),
         2 => delete().prop_map(Op::DeleteRange),
         2 => range().prop_map(|mut range| {
-            // Else most transactions would fail here.
+            // Otherwise most transactions would fail on this revision.
             range.revision = if range.revision < 10 { 0 } else { range.revision };
             Op::Range(range)
         }),
@@ -169,7 +168,7 @@ fn step() -> BoxedStrategy<Step> {
     .boxed()
 }
 
-/// Compares all that can be read.
+/// Compares all readable state with the model.
 fn compare_all(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
     compare_keys(machine, model)?;
     for (&id, &ttl) in &model.leases {
@@ -183,7 +182,7 @@ fn compare_all(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// The same, but for the keys that a lease names, which is not said at one moment.
+/// Like [`compare_all`], but skips the leases' key lists, which are not updated atomically.
 fn compare_keys(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
     prop_assert_eq!(machine.keyspace.revision(), model.revision());
     prop_assert_eq!(machine.keyspace.status().compacted, model.compacted());
@@ -210,7 +209,7 @@ fn compare_keys(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// Applies a command in parts. Whoever looks in between sees what was there before, also when a compaction is swept up meanwhile.
+/// Applies a command incrementally. Between steps, readers must see the previous state, even while a sweep runs.
 fn apply_in_parts(machine: &mut Machine, model: &Model, command: Command) -> Result<AnswerOrError, TestCaseError> {
     let Position { epoch, index } = machine.keyspace.applied();
     let mut response = machine.keyspace.begin_apply(Position::new(epoch, index + 1), command, &mut Vec::new());
@@ -225,7 +224,7 @@ fn apply_in_parts(machine: &mut Machine, model: &Model, command: Command) -> Res
     }
 }
 
-/// Does a part of each answer. What was applied and swept up since it was begun changes nothing about it.
+/// Advances each pending read by one step. Writes and sweeps since its start must not affect its result.
 fn continue_answers(machine: &mut Machine, long: &mut Vec<(LongQueryId, AnswerOrError)>) -> Result<(), TestCaseError> {
     for (query, expected) in std::mem::take(long) {
         match machine.keyspace.continue_attend(query) {
@@ -237,7 +236,7 @@ fn continue_answers(machine: &mut Machine, long: &mut Vec<(LongQueryId, AnswerOr
 }
 
 fn read_in_pieces(view: &ReadView<MemoryValues>, request: RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
-    let (Answer::Range(mut answer), mut cursors) = view.begin_in_pieces(&Query::Range(request), 0)? else { panic!("no range") };
+    let (Answer::Range(mut answer), mut cursors) = view.begin_in_pieces(&Query::Range(request), 0)? else { panic!("expected a range response") };
     let mut cursor = cursors.remove(0);
     let mut measured = Vec::new();
     view.measure(&mut cursor.clone(), &mut |kv, bytes| measured.push((kv, bytes)))?;
@@ -252,7 +251,7 @@ fn read_in_pieces(view: &ReadView<MemoryValues>, request: RangeRequest) -> Resul
     Ok(answer)
 }
 
-/// What a snapshot taken now restores.
+/// Takes a snapshot and restores it.
 fn restored(machine: &mut Machine) -> Machine {
     let mut cursor = machine.keyspace.begin_snapshot();
     let chunks: Vec<_> = std::iter::from_fn(|| machine.keyspace.snapshot_chunk(&mut cursor, 100)).collect();
@@ -260,7 +259,7 @@ fn restored(machine: &mut Machine) -> Machine {
     Machine { keyspace: Keyspace::restore(&mut chunks.into_iter()).unwrap() }
 }
 
-/// A snapshot in progress, with what it must hold.
+/// A snapshot in progress and its expected contents.
 struct Taking {
     cursor: SnapshotCursor,
     chunks: Vec<Bytes>,
@@ -317,7 +316,7 @@ fn run(steps: Vec<Step>, keys_per_part: usize, undeferred_max: usize) -> Result<
                 }
             }
         }
-        // Whatever came since, a deferred answer is right or says that it is compacted. A new one is right.
+        // A deferred response must be correct. Only one from an earlier step may fail with `Compacted` instead.
         for (number, (answer, expected)) in deferred.iter().enumerate() {
             let completed = complete(&machine.keyspace.unswept_view(), answer.clone());
             if number >= earlier || completed != Err(KeyspaceError::Compacted) {
@@ -343,7 +342,7 @@ fn run(steps: Vec<Step>, keys_per_part: usize, undeferred_max: usize) -> Result<
         prop_assert_eq!(&read_in_pieces(&view, request.clone()), &expected);
         prop_assert_eq!(view.read(&Query::Range(request)), expected.map(Answer::Range));
     }
-    // A snapshot holds only what is needed, and so does a machine that was swept.
+    // Neither a snapshot nor a fully swept state machine contains compacted versions.
     prop_assert_eq!(restored(&mut machine).keyspace.status(), machine.keyspace.status());
     Ok(())
 }
@@ -361,7 +360,7 @@ proptest! {
         run(steps, keys_per_part, most)?;
     }
 
-    /// A log could hold a transaction that no check has seen; members must still agree on it and stay up.
+    /// The log may contain an unvalidated transaction. Members must still agree on its result and must not crash.
     #[test]
     fn unchecked_transactions_do_no_harm(txns in prop::collection::vec(txn(), 1..10)) {
         let (mut one, mut other) = (Machine::default(), Machine::default());

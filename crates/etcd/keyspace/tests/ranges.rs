@@ -1,9 +1,9 @@
-//! Every option of a range.
+//! Range request options.
 
 use crate::kit::{Machine, all, bytes, delete, keys, put, range};
 use keyspace::{KeyspaceError, RangeRequest, SortOrder, SortTarget};
 
-/// Revisions 2 to 8: a b c d, then b again, then c deleted and made anew.
+/// Revisions 2 to 8: put a, b, c and d, overwrite b, delete c, recreate c.
 fn machine() -> Machine {
     let mut machine = Machine::default();
     for (key, value) in [("a", "4"), ("b", "3"), ("c", "2"), ("d", "1"), ("b", "9")] {
@@ -39,11 +39,11 @@ fn every_revision_stays_readable() {
     {
         let answer = machine.range(RangeRequest { revision, ..all() }).unwrap();
         assert_eq!(keys(&answer), expected, "at {revision}");
-        assert_eq!(answer.revision, 8, "the header always names the revision now");
+        assert_eq!(answer.revision, 8, "the header carries the current revision");
     }
     assert_eq!(machine.value("b", 5).unwrap(), "3");
     assert_eq!(machine.value("b", 6).unwrap(), "9");
-    // A key knows its life at that time.
+    // Key metadata is as of the requested revision.
     let kv = |revision| machine.range(RangeRequest { revision, ..range("c", "") }).unwrap().kvs[0].clone();
     assert_eq!((kv(6).create_revision, kv(6).mod_revision, kv(6).version), (4, 4, 1));
     assert_eq!((kv(8).create_revision, kv(8).mod_revision, kv(8).version), (8, 8, 1));
@@ -80,7 +80,7 @@ fn order_and_target() {
     assert_eq!(sorted(Ascend, Key), "a b c d");
     assert_eq!(sorted(Descend, Key), "d c b a");
     assert_eq!(sorted(Ascend, Version), "a c d b");
-    // Equals stay in key order, downwards too.
+    // Ties stay in key order, even when descending.
     assert_eq!(sorted(Descend, Version), "b a c d");
     assert_eq!(sorted(Ascend, Create), "a b d c");
     assert_eq!(sorted(Descend, Create), "c d b a");
@@ -104,7 +104,7 @@ fn an_order_comes_before_the_limit_but_a_mere_target_after_it() {
     };
     assert_eq!(limited(SortOrder::Ascend), "d a");
     assert_eq!(limited(SortOrder::Descend), "b c");
-    // etcd fetches the first three keys, one more than asked for, and sorts those.
+    // etcd fetches the first limit + 1 keys and sorts only those.
     assert_eq!(limited(SortOrder::None), "a c");
 }
 

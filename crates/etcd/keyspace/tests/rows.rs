@@ -1,4 +1,4 @@
-//! Rows of a data file: a machine is made of those that make sense, and of no others.
+//! Rebuilding a keyspace from data file rows, and rejecting invalid rows.
 
 use crate::kit::{Machine, all, put};
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use consensus::StateMachine;
 use keyspace::{Keyspace, KeyspaceBuilder, MemoryValues, Query, ReadValues, Revision, SnapshotHead, ValueStore, row};
 use proptest::prelude::*;
 
-/// The head of a machine whose newest revision is 6.
+/// The encoded head of a keyspace at revision 6.
 fn head() -> Bytes {
     let mut machine = Machine::default();
     (0..5).for_each(|_| drop(machine.put(put("key", "value")).unwrap()));
@@ -36,7 +36,7 @@ fn a_machine_is_what_its_rows_say() {
         let query = Query::HashKv { revision };
         assert_eq!(built.keyspace.read(query.clone()), machine.keyspace.read(query));
     }
-    assert!(built.keyspace.sweep(0), "what was not swept up yet is found");
+    assert!(built.keyspace.sweep(0), "unswept versions are rediscovered");
     while machine.keyspace.sweep(10) {}
     while built.keyspace.sweep(10) {}
     assert_eq!(built.keyspace.status(), machine.keyspace.status());
@@ -48,7 +48,7 @@ fn a_head_says_who_is_there_and_ends_where_it_ends() {
     let head = SnapshotHead::decode(&bytes).unwrap();
     assert_eq!((head.applied.index, head.revision, head.compacted, head.members.len()), (5, 6, -1, 0));
     for length in 0..bytes.len() {
-        assert!(SnapshotHead::decode(&bytes.slice(..length)).is_err(), "of {length} bytes");
+        assert!(SnapshotHead::decode(&bytes.slice(..length)).is_err(), "truncated to {length} bytes");
     }
     assert!(SnapshotHead::decode(&[&bytes[..], b"\x05"].concat().into()).is_err());
 }
@@ -74,7 +74,7 @@ proptest! {
             builder.lease(*id, row);
         }
         for (main, sub, mark) in &marks {
-            // What is refused stops a member; here the next is tried.
+            // A real member stops at a rejected row. The test continues with the next one.
             let _ = builder.mark(Revision::new(*main, *sub), mark);
         }
         let built: Result<Keyspace<MemoryValues>, _> = builder.finish(MemoryValues::default());

@@ -1,4 +1,4 @@
-//! Snapshots: of one moment, in pieces, and only what is whole is restored.
+//! Snapshots are point-in-time and chunked, and only complete ones can be restored.
 
 use crate::kit::{Machine, all, delete, put};
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use keyspace::{
 };
 use proptest::prelude::*;
 
-/// A machine with something of everything.
+/// A state machine with members, leases, an alarm and a compacted history.
 fn machine() -> Machine {
     let mut machine = Machine::default();
     for id in 1..=3 {
@@ -58,7 +58,7 @@ fn restore(chunks: &[Bytes]) -> Machine {
     Machine { keyspace: Keyspace::restore(&mut chunks.iter().cloned()).unwrap() }
 }
 
-/// All that can be asked of a machine, revision by revision.
+/// Runs every kind of query, at every revision.
 fn everything(machine: &Machine) -> Vec<keyspace::AnswerOrError> {
     let ask = |query| machine.keyspace.read(query);
     let mut answers = vec![ask(Query::Members), ask(Query::Leases)];
@@ -70,7 +70,7 @@ fn everything(machine: &Machine) -> Vec<keyspace::AnswerOrError> {
         answers.push(ask(Query::HashKv { revision }));
     }
     if let Ok(Answer::Status(mut status)) = ask(Query::Status) {
-        // What a sweep has left to do is not in a snapshot.
+        // A snapshot omits unswept versions, so the sizes can differ.
         (status.db_size, status.db_size_in_use) = (0, 0);
         answers.push(Ok(Answer::Status(status)));
     }
@@ -83,13 +83,13 @@ fn what_is_restored_is_what_was() {
     let before = everything(&machine);
     for budget in [0, 1, 100, 1000, usize::MAX] {
         let restored = restore(&snapshot(&mut machine, budget));
-        assert_eq!(everything(&restored), before, "in pieces of {budget}");
+        assert_eq!(everything(&restored), before, "chunk budget {budget}");
     }
     while machine.keyspace.sweep(1000) {}
     let mut restored = restore(&snapshot(&mut machine, 1000));
     assert_eq!(everything(&restored), before, "after the sweep");
     assert_eq!(restored.keyspace.status(), machine.keyspace.status());
-    // And it goes on alike.
+    // Both behave identically from here on.
     for command in [
         Command::Put(put("new", "")),
         Command::LeaseRevoke { id: 7 },
@@ -125,7 +125,7 @@ fn the_borders_of_the_pieces_mean_nothing() {
         let mut chunks: Vec<_> = whole.chunks(size.min(whole.len())).map(Bytes::copy_from_slice).collect();
         chunks.insert(chunks.len() / 2, Bytes::new());
         chunks.push(Bytes::new());
-        assert_eq!(everything(&restore(&chunks)), before, "pieces of {size}");
+        assert_eq!(everything(&restore(&chunks)), before, "chunk size {size}");
     }
 }
 
@@ -155,7 +155,7 @@ fn a_snapshot_is_of_the_moment_when_it_began() {
     machine.keyspace.end_snapshot(cursor);
     assert!(step > 10);
     assert_eq!(everything(&restore(&chunks)), before);
-    // Nothing holds the sweep back any more.
+    // The snapshot no longer blocks the sweep.
     while machine.keyspace.sweep(1000) {}
     let swept = restore(&snapshot(&mut machine, 1000));
     assert_eq!(swept.keyspace.status(), machine.keyspace.status());
@@ -174,7 +174,7 @@ fn a_part_is_not_taken_for_the_whole() {
     let whole = Bytes::from(snapshot(&mut machine, 500).concat());
     for length in 0..whole.len() {
         let refused = Keyspace::<keyspace::MemoryValues>::restore(&mut [whole.slice(..length)].into_iter()).unwrap_err();
-        assert_eq!(refused.expected, "more bytes", "of {length} bytes");
+        assert_eq!(refused.expected, "more bytes", "truncated to {length} bytes");
     }
     let more = [whole, Bytes::from_static(b"x")];
     let refused = Keyspace::<keyspace::MemoryValues>::restore(&mut more.into_iter()).unwrap_err();
@@ -195,7 +195,7 @@ fn a_changed_byte_is_found() {
 
 #[test]
 fn the_layout_stays_what_it_is() {
-    // A snapshot on disk outlives the version that wrote it: who changes this changes the version number.
+    // Snapshots on disk outlive the release that wrote them. Any layout change must bump the format version.
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
     machine.put(PutRequest { lease: 7, ..put("k", "v") }).unwrap();
@@ -227,7 +227,7 @@ fn something_else_is_named() {
     assert_eq!(refused.to_string(), "snapshot, byte 0: expected a snapshot of a Quorate keyspace");
 }
 
-/// Frames with the right look: what a checksum cannot find, because whoever made them made it, too.
+/// Generates well-formed frames with arbitrary fields. A checksum cannot catch these, because a forger can compute it too.
 fn forged() -> impl Strategy<Value = Vec<u8>> {
     let number = prop_oneof![Just(0i64), Just(1), Just(2), Just(3), Just(-1), Just(i64::MAX), Just(i64::MIN), any::<i64>()];
     let field = prop_oneof![

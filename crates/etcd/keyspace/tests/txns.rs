@@ -7,7 +7,7 @@ use keyspace::{
     OpAnswer, PutRequest, Query, RangeRequest, TxnAnswer, TxnRequest,
 };
 
-/// a at revision 2, written again at 4 under lease 7; b at 3.
+/// Puts `a` at revision 2, `b` at 3, and `a` again at 4 with lease 7.
 fn machine() -> Machine {
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
@@ -116,7 +116,7 @@ fn all_writes_of_a_transaction_are_one_revision_and_it_reads_its_own() {
         .unwrap();
     assert_eq!(answer.revision, 5);
     let seen: Vec<_> = answer.responses.iter().map(seen).collect();
-    // Each step's header has the revision as the step found it: the old one until something has changed.
+    // Op headers carry the old revision until the transaction's first write.
     assert_eq!(seen, ["4: a b", "4: deleted 0", "5: put", "5: a b c", "5: deleted 2", "5: c", "5: deleted 0"]);
     assert_eq!(machine.keys(all()), "c");
     assert_eq!(machine.keys(RangeRequest { revision: 4, ..all() }), "a b");
@@ -191,21 +191,21 @@ fn nothing_is_written_if_any_step_cannot_be() {
         (vec![write(), read(2)], KeyspaceError::Compacted),
         (vec![write(), nested(read(2))], KeyspaceError::Compacted),
         (vec![write(), read(-2)], KeyspaceError::Compacted),
-        // The revision that the transaction makes is still the future.
+        // The transaction's own revision still counts as a future revision.
         (vec![write(), read(5)], KeyspaceError::FutureRevision),
         (vec![write(), keep(0)], KeyspaceError::KeyNotFound),
         (vec![write(), nested(keep(0))], KeyspaceError::KeyNotFound),
         (vec![write(), Op::Put(PutRequest { lease: 8, ..put("a", "") })], KeyspaceError::LeaseNotFound),
-        // A put by itself would name the lease first.
+        // A standalone put would report the missing lease first.
         (vec![keep(8)], KeyspaceError::KeyNotFound),
-        // All puts are looked at before any range, and steps in their order.
+        // All puts are validated before any range, each kind in op order.
         (vec![read(2), keep(0)], KeyspaceError::KeyNotFound),
         (vec![read(5), read(2)], KeyspaceError::FutureRevision),
     ] {
         assert_eq!(machine.txn(txn(vec![], ops, vec![])), Err(expected));
     }
     assert_eq!((machine.keyspace.revision(), machine.keys(all()).as_str()), (4, "a b"));
-    // What is not on the path is not looked at.
+    // The branch not taken is not validated.
     assert!(machine.txn(txn(vec![], vec![write()], vec![read(2), keep(8)])).is_ok());
 }
 
@@ -219,7 +219,7 @@ fn a_key_made_earlier_in_the_transaction_is_not_there_to_be_kept() {
 
 #[test]
 fn a_put_after_a_delete_from_here_on_begins_a_new_life() {
-    // etcd's check lets this pass, and its store does this.
+    // etcd's validation accepts this, and its store behaves the same way.
     let mut machine = machine();
     machine.txn(txn(vec![], vec![Op::DeleteRange(delete("a", "\0")), Op::Put(put("a", "new"))], vec![])).unwrap();
     let kv = machine.range(range("a", "")).unwrap().kvs[0].clone();
@@ -277,7 +277,7 @@ fn a_wrapped_transaction_does_and_answers_what_it_would_by_itself() {
         (txn(vec![], vec![put_in("c"), Op::Put(put("d", "new"))], vec![]), false),
     ] {
         assert_eq!(request.is_read_differently(false), expected, "{request:?}");
-        // While rights are judged, whatever reads is.
+        // With auth enabled, any transaction that reads can diverge between members.
         let reads = request.success.iter().chain(&request.failure).any(|op| matches!(op, Op::Range(_)));
         assert_eq!(request.is_read_differently(true), expected || reads, "{request:?}");
         let [mut plain, mut wrapped] = [machine(), machine()];

@@ -1,4 +1,4 @@
-//! What is answered from the index: to read large values only to throw them away would keep a member from all else.
+//! Requests served from the index alone. Reading large values only to discard them would stall the member.
 
 use crate::kit::{all, bytes, delete, put, txn};
 use consensus::{Position, StateMachine};
@@ -9,7 +9,7 @@ use keyspace::{
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// Changes in memory, and how many of them were read.
+/// An in-memory value store that counts reads.
 #[derive(Clone, Default)]
 struct Counting {
     values: MemoryValues,
@@ -61,14 +61,14 @@ fn range(machine: &Keyspace<Counting>, request: RangeRequest) -> RangeAnswer {
     }
 }
 
-/// How many changes `work` reads.
+/// Runs `work` and counts its value store reads.
 fn reads<T>(machine: &mut Keyspace<Counting>, work: impl FnOnce(&mut Keyspace<Counting>) -> T) -> (T, usize) {
     machine.values().read.store(0, Relaxed);
     let result = work(machine);
     (result, machine.values().read.load(Relaxed))
 }
 
-/// Revisions 2 to 9: a to f, some on leases; then b moves to another lease, and c is deleted.
+/// Revisions 2 to 9: put a to f, some with leases, then move b to another lease and delete c.
 fn machine() -> Keyspace<Counting> {
     let mut machine = Keyspace::with(Counting::default());
     for id in [7, 8] {
@@ -104,9 +104,9 @@ fn keys_without_values_come_from_the_index_and_say_all_else() {
             let keys_only = RangeRequest { keys_only: true, ..request.clone() };
             let (answer, read) = reads(&mut machine, |machine| range(machine, keys_only));
             assert_eq!(answer, expected, "{request:?}");
-            // Of what was written again or deleted since, only the change itself knows the lease.
+            // The lease of an overwritten or deleted version is only in the value store.
             let changed_since = if (3..9).contains(&revision) { 2 } else { 0 };
-            assert!(request.sort_target == SortTarget::Value || read <= changed_since, "{read} read for {request:?}");
+            assert!(request.sort_target == SortTarget::Value || read <= changed_since, "{read} reads for {request:?}");
         }
     }
 }
@@ -153,7 +153,7 @@ fn a_deletion_reads_only_what_it_answers_with() {
 
 #[test]
 fn an_answer_is_measured_from_the_index_but_for_replaced_values_and_once_after_a_restore() {
-    // The bytes of all values at a revision, and how many were read for that.
+    // Returns the total value size at a revision and the number of reads needed to compute it.
     let measure = |machine: &mut Keyspace<Counting>, revision| {
         reads(machine, |machine| {
             let (view, mut sum) = (machine.read_view(), 0);

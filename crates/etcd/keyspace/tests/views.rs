@@ -1,4 +1,4 @@
-//! Which reads of a view are quick, and how large a piece is. What a view answers is compared with the model in `random`.
+//! Fast-path reads and chunk sizes of read views. `random` checks the responses against the model.
 
 use crate::kit::{Machine, complete, delete, put, range, txn};
 use keyspace::{Answer, Command, CompactRequest, DeleteRangeRequest, KeyspaceError, Op, Query, RangeRequest, SortOrder};
@@ -59,7 +59,7 @@ fn a_read_of_several_large_values_is_not_quick() {
 fn a_piece_ends_with_the_value_that_fills_it() {
     let view = small_then_large().keyspace.read_view();
     let (answer, mut cursors) = view.begin_in_pieces(&Query::Range(range("k/", "k0")), 500_000).unwrap();
-    let Answer::Range(first) = answer else { panic!("no range") };
+    let Answer::Range(first) = answer else { panic!("expected a range response") };
     let mut lengths = vec![first.kvs.len()];
     while !cursors[0].is_done() {
         lengths.push(view.next_piece(&mut cursors[0], 1_000_000).unwrap().len());
@@ -78,9 +78,9 @@ fn a_sorted_range_holds_a_batch_of_its_keys_and_goes_on_in_a_newer_view() {
     let revision = machine.keyspace.revision();
     let query = Query::Range(RangeRequest { sort_order: SortOrder::Descend, limit: KEYS as i64 - 20, ..range("k/", "k0") });
     let (Answer::Range(mut answer), mut cursors) = machine.keyspace.read_view().begin_in_pieces(&query, 1).unwrap() else {
-        panic!("no range")
+        panic!("expected a range response")
     };
-    // Keys come into the index and leave it, in front of the second batch and within it.
+    // Insert and remove index keys, both before and within the second batch.
     machine.put(put("k/000100a", "")).unwrap();
     machine.delete(delete(&key(200), &key(300)));
     machine.apply(Command::Compact(CompactRequest { revision, physical: false })).unwrap();
@@ -103,7 +103,7 @@ fn a_compaction_right_after_a_command_takes_nothing_from_its_deferred_answer() {
     let command = Command::Txn(txn(Vec::new(), steps, Vec::new()));
     let mut machine = small_then_large();
     machine.keyspace.defer_reads_above(16);
-    let Ok(Answer::Deferred(deferred)) = machine.apply(command.clone()) else { panic!("forty keys were read at once") };
+    let Ok(Answer::Deferred(deferred)) = machine.apply(command.clone()) else { panic!("expected a deferred response for 40 keys") };
     machine.apply(Command::Compact(CompactRequest { revision: machine.keyspace.revision(), physical: false })).unwrap();
     let view = machine.keyspace.unswept_view();
     while machine.keyspace.sweep(100) {}
@@ -128,7 +128,7 @@ fn values_that_are_read_only_for_their_leases_count_too() {
     machine.delete(delete("k/", "k0"));
     let query = Query::Range(RangeRequest { keys_only: true, revision, ..range("k/", "k0") });
     let (Answer::Range(first), _) = machine.keyspace.read_view().begin_in_pieces(&query, 500_000).unwrap() else {
-        panic!("no range")
+        panic!("expected a range response")
     };
     assert_eq!((first.kvs.len(), first.kvs.iter().map(|kv| kv.value.len()).sum()), (22, 0));
 }

@@ -1,5 +1,5 @@
-//! The rules of watching, one by one: etcd's where clients can see them (server/etcdserver/api/v3rpc/watch.go, server/mvcc), ours where
-//! it is about room and turns.
+//! Watch semantics. Client-visible behavior follows etcd (server/etcdserver/api/v3rpc/watch.go, server/mvcc). Flow control and
+//! scheduling are specific to Quorate.
 
 use crate::kit::{Machine, bytes, delete, put};
 use consensus::{Instant, Position, StateMachine};
@@ -13,7 +13,7 @@ use keyspace::{
 const ONE: StreamId = StreamId(1);
 const TWO: StreamId = StreamId(2);
 
-/// A machine whose driver has watches.
+/// A state machine with a watch dispatcher.
 struct Member {
     machine: Machine,
     watches: WatchDispatcher,
@@ -32,7 +32,7 @@ impl Member {
         self.machine.put(put(key, value)).unwrap();
     }
 
-    /// One turn: what is told, and to whom.
+    /// Runs one loop iteration and returns the responses with their streams.
     fn turn(&mut self) -> Vec<(StreamId, WatchResponse)> {
         self.watches.advance(self.now, &self.machine.keyspace);
         while self.watches.deadline() == Instant::ZERO {
@@ -42,7 +42,7 @@ impl Member {
         self.watches.responses().collect()
     }
 
-    /// The same, in short: what stream `ONE` is told, which its client takes at once.
+    /// Like `poll`, but consumes all responses immediately and returns summaries of those for stream `ONE`.
     fn told(&mut self) -> Vec<String> {
         let told = self.turn();
         for (stream, response) in &told {
@@ -57,7 +57,7 @@ impl Member {
     }
 }
 
-/// Values that count how often one is read.
+/// A value store that counts point reads.
 #[derive(Default)]
 struct Counting {
     values: MemoryValues,
@@ -95,7 +95,7 @@ impl Default for Member {
     }
 }
 
-/// `id@revision: what`.
+/// Formats a response as `id@revision: payload`.
 fn short(response: &WatchResponse) -> String {
     let what = match &response.what {
         WatchPayload::Created => "created".to_owned(),
@@ -136,7 +136,7 @@ fn ids_are_counted_from_0_and_step_over_those_that_clients_chose() {
     member.watches.cancel(ONE, 2);
     assert_eq!(member.told(), ["2@1: canceled"]);
     assert_eq!(member.watch(CreateWatchRequest { watch_id: 2, ..watch("b", "", 0) }), ["2@1: created"]);
-    assert_eq!(member.watch(watch("a", "", 0)), ["3@1: created"], "ids that were assigned do not come back");
+    assert_eq!(member.watch(watch("a", "", 0)), ["3@1: created"], "assigned ids are not reused");
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn an_empty_key_is_the_smallest_one() {
     member.watch(CreateWatchRequest { watch_id: 2, ..watch("", "\0", 0) });
     member.watch(CreateWatchRequest { watch_id: 3, ..watch("", "b", 0) });
     member.put("a", "1");
-    assert_eq!(member.told(), ["3@2: 2a=1", "2@2: 2a=1"], "in the order of their ranges");
+    assert_eq!(member.told(), ["3@2: 2a=1", "2@2: 2a=1"], "ordered by key range");
     member.put("\0", "2");
     assert_eq!(member.told(), ["1@3: 3\0=2", "3@3: 3\0=2", "2@3: 3\0=2"]);
     member.put("b", "3");
@@ -173,7 +173,7 @@ fn a_watch_begins_now_in_the_past_or_in_the_future() {
     assert_eq!(member.watch(watch("a", "", 0)), ["0@3: created"]);
     assert_eq!(member.watch(watch("a", "", 3)), ["1@3: created", "1@3: 3a=2"]);
     assert_eq!(member.watch(watch("a", "", 2)), ["2@3: created", "2@3: 2a=1 3a=2"]);
-    assert_eq!(member.watch(watch("a", "", -1)), ["-1@3: mvcc: watcher start revision is negative"], "as etcd since 3.5.24");
+    assert_eq!(member.watch(watch("a", "", -1)), ["-1@3: mvcc: watcher start revision is negative"], "matches etcd since 3.5.24");
     assert_eq!(member.watch(watch("a", "", 5)), ["3@3: created"]);
     member.put("a", "3");
     assert_eq!(member.told(), ["0@4: 4a=3", "1@4: 4a=3", "2@4: 4a=3"]);
@@ -190,9 +190,9 @@ fn a_watch_from_before_a_compaction_is_created_and_then_cancelled() {
     member.machine.compact(3).unwrap();
     member.told();
     assert_eq!(member.watch(watch("a", "", 2)), ["0@4: created", "0@0: compacted 3"]);
-    assert_eq!(member.watch(watch("a", "", 3)), ["1@4: created", "1@4: 3a=2 4a=3"], "the compaction itself can be watched");
+    assert_eq!(member.watch(watch("a", "", 3)), ["1@4: created", "1@4: 3a=2 4a=3"], "a watch can start at the compact revision");
     member.watches.cancel(ONE, 0);
-    assert_eq!(member.told(), Vec::<String>::new(), "it is gone");
+    assert_eq!(member.told(), Vec::<String>::new(), "the watcher is already removed");
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn who_keeps_up_loses_nothing_to_a_compaction_in_the_same_turn() {
         member.put("a", value);
     }
     member.machine.compact(4).unwrap();
-    assert_eq!(member.told(), ["0@2: 2a=1", "0@3: 3a=2", "0@4: 4a=3"], "one response a revision, as programs expect");
+    assert_eq!(member.told(), ["0@2: 2a=1", "0@3: 3a=2", "0@4: 4a=3"], "clients expect one response per revision");
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn who_wants_to_know_hears_what_was_there_before() {
     assert_eq!(
         member.watch(from(3)),
         ["0@4: created", "0@4: 3a=2 4-a(was 2)"],
-        "what was there before 3 cannot be read any more"
+        "the version before revision 3 is compacted"
     );
 }
 
@@ -244,7 +244,7 @@ fn progress_is_told_to_the_idle_once_in_an_interval() {
     member.watch(CreateWatchRequest { watch_id: 1, progress_notify: true, ..watch("a", "", 0) });
     member.watch(CreateWatchRequest { watch_id: 2, ..watch("a", "", 0) });
     let due = member.watches.deadline();
-    assert!(due >= Instant::ZERO + interval && due < Instant::ZERO + interval + interval / 10, "with a tenth of jitter: {due}");
+    assert!(due >= Instant::ZERO + interval && due < Instant::ZERO + interval + interval / 10, "expected up to 10% jitter: {due}");
     let again = Duration::from_nanos(due.as_nanos());
 
     member.now = due - Duration::from_nanos(1);
@@ -256,7 +256,7 @@ fn progress_is_told_to_the_idle_once_in_an_interval() {
     member.put("a", "2");
     assert_eq!(member.told().len(), 2);
     member.now = due + again;
-    assert_eq!(member.told(), Vec::<String>::new(), "it heard something since");
+    assert_eq!(member.told(), Vec::<String>::new(), "the watcher received an event in this interval");
     member.now = due + again + again;
     assert_eq!(member.told(), ["1@3: progress"]);
     member.watches.cancel(ONE, 1);
@@ -267,13 +267,13 @@ fn progress_is_told_to_the_idle_once_in_an_interval() {
 fn a_request_for_progress_is_answered_when_all_watchers_are_synced() {
     let mut member = Member::new(WatchServerSettings { room_max: 300, room_min: 300, ..WatchServerSettings::default() });
     member.watches.request_progress(ONE);
-    assert_eq!(member.told(), Vec::<String>::new(), "nobody watches");
+    assert_eq!(member.told(), Vec::<String>::new(), "the stream has no watchers");
     member.watch(watch("a", "", 0));
     member.put("c", "1");
     member.told();
     member.watches.request_progress(ONE);
     assert_eq!(member.told(), ["-1@2: progress"]);
-    // One that begins in the future would resume too early.
+    // After a progress notification, a watcher with a future start revision would resume too early.
     member.watch(CreateWatchRequest { watch_id: 7, progress_notify: true, ..watch("b", "", 3) });
     member.watches.request_progress(ONE);
     assert_eq!(member.told(), Vec::<String>::new());
@@ -284,7 +284,7 @@ fn a_request_for_progress_is_answered_when_all_watchers_are_synced() {
     member.watches.request_progress(ONE);
     assert_eq!(member.told(), ["-1@3: progress"]);
 
-    // The client takes nothing, so one of the watchers falls behind.
+    // The client stops reading, so one watcher falls behind.
     let mut untaken = 0;
     for _ in 0..5 {
         member.put("a", "1");
@@ -294,7 +294,7 @@ fn a_request_for_progress_is_answered_when_all_watchers_are_synced() {
     member.watches.request_progress(ONE);
     assert_eq!(member.turn(), []);
     member.watches.took(ONE, untaken);
-    assert_eq!(member.told().len(), 1, "now it catches up");
+    assert_eq!(member.told().len(), 1, "the watcher catches up");
     member.watches.request_progress(ONE);
     assert_eq!(member.told(), ["-1@8: progress"]);
 }
@@ -309,13 +309,13 @@ fn a_stream_without_room_costs_nothing_and_hears_everything_later() {
         member.put("a", &value);
         held += member.turn().iter().map(|(_, response)| response.weight()).sum::<usize>();
     }
-    assert!((1000..1600).contains(&held), "one response more than fits: {held}");
+    assert!((1000..1600).contains(&held), "expected the window plus at most one response: {held}");
     assert_eq!((member.watches.behind(), member.watches.deadline()), (1, Instant::NEVER));
-    // From now on the client reads. A page for it may be more than fits, as may be one response.
+    // The client resumes reading. A page, like a single response, may overshoot the window.
     member.watches.took(ONE, held);
     let told = member.told();
     assert_eq!(told.len(), 1);
-    assert!(told[0].starts_with("0@21: 4a=xxx"), "it goes on where it stopped: {}", &told[0][..20]);
+    assert!(told[0].starts_with("0@21: 4a=xxx"), "expected to resume at revision 4: {}", &told[0][..20]);
     assert_eq!(member.watches.behind(), 0);
 }
 
@@ -326,7 +326,8 @@ fn one_page_serves_all_who_are_near_and_streams_take_turns() {
         member.put("a", &number.to_string());
     }
     member.told();
-    // Three watchers of one stream wait from revision 2 on, one of another from 8 on. A page holds one revision, a turn four pages.
+    // Three watchers on one stream start at revision 2, and one on another stream at 8. A page holds one revision, and an
+    // iteration replays four pages.
     for _ in 0..3 {
         member.watches.create(Instant::ZERO, ONE, watch("a", "", 2));
     }
@@ -338,7 +339,7 @@ fn one_page_serves_all_who_are_near_and_streams_take_turns() {
     let expected =
         ["1 0@2: 2a=0", "1 1@2: 2a=0", "1 2@2: 2a=0", "2 0@8: 8a=6", "1 0@3: 3a=1", "1 1@3: 3a=1", "1 2@3: 3a=1", "2 0@9: 9a=7"];
     assert_eq!(told, expected);
-    assert_eq!(member.watches.deadline(), Instant::ZERO, "there is more to do");
+    assert_eq!(member.watches.deadline(), Instant::ZERO, "replay is unfinished");
 }
 
 #[test]
@@ -351,7 +352,7 @@ fn a_long_past_comes_in_responses_of_a_few_hundred_kilobytes() {
     member.told();
     let told = member.watch(watch("a", "", 1));
     let revisions: Vec<_> = told.iter().map(|told| told.split(':').next().unwrap()).collect();
-    assert_eq!(revisions, ["0@21", "0@7", "0@13", "0@19", "0@21"], "each says how far it reaches");
+    assert_eq!(revisions, ["0@21", "0@7", "0@13", "0@19", "0@21"], "each header carries the last revision covered");
 }
 
 #[test]
@@ -374,7 +375,7 @@ fn no_more_of_what_was_there_before_is_read_than_there_is_room_for() {
     let mut revisions = Vec::new();
     loop {
         let gets = keyspace.values().gets.replace(0);
-        assert!(gets < 12, "{gets} values are read at a time");
+        assert!(gets < 12, "{gets} values read in one batch");
         let mut taken = 0;
         for (_, response) in watches.responses() {
             taken += response.weight();
@@ -407,7 +408,7 @@ fn many_streams_share_what_all_may_hold() {
         member.put("a", &value);
         held += member.turn().iter().map(|(_, response)| response.weight()).sum::<usize>();
     }
-    assert!(held < 4000 + 20 * 400, "a share each, and one response more: {held}");
+    assert!(held < 4000 + 20 * 400, "exceeds one share plus one response per stream: {held}");
     assert_eq!(member.watches.behind(), 20);
 }
 
@@ -430,7 +431,7 @@ fn ten_thousand_watchers_of_one_stream_take_turns_in_its_room() {
             break;
         }
         let held: usize = round.iter().map(|(_, response)| response.weight()).sum();
-        assert!(held < (1 << 20) + 4000, "no more than the stream's room: {held}");
+        assert!(held < (1 << 20) + 4000, "exceeds the stream's window: {held}");
         for (_, response) in &round {
             let WatchPayload::Events { events, .. } = &response.what else { panic!("{response:?}") };
             told += events.len();
@@ -466,7 +467,7 @@ fn one_revision_is_one_response_however_large_it_is_and_however_many_watch() {
     member.machine.txn(TxnRequest { compare: vec![], success, failure: vec![] }).unwrap();
     member.put("after", "1");
     judge(member.turn());
-    // The same from the past.
+    // Repeat with watchers that replay history.
     watch_all(&mut member, TWO, 2);
     judge(member.turn());
 }

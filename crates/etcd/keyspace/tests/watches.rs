@@ -1,8 +1,8 @@
-//! Watches under random histories: what etcd promises those who watch, against a model that knows everything that happened.
+//! Checks etcd's watch guarantees under random histories, against a model that records every event.
 //!
-//! A *leader* applies random commands at once; the *member* with the watches applies them later, or is replaced by a snapshot of the
-//! leader. Its history lies "on disk" but for the newest part: pages come late, after compactions and sweeps. Clients read when they
-//! like.
+//! A *leader* applies random commands immediately. The *member* that serves the watches applies them later or installs the
+//! leader's snapshot. All but its most recent history is "on disk", so pages arrive late, after compactions and sweeps. Clients
+//! read at random times.
 
 use crate::kit::{bytes, delete, put};
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use keyspace::{
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Values of which only what came after `cold` is in memory.
+/// A value store that treats revisions up to `cold` as on disk.
 #[derive(Default)]
 struct Store {
     values: MemoryValues,
@@ -50,7 +50,7 @@ impl ValueStore for Store {
     }
 }
 
-/// Something that happened, and what was there before.
+/// A key change and the version that it replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Happened {
     at: Revision,
@@ -58,26 +58,26 @@ struct Happened {
     before: Option<KeyValue>,
 }
 
-/// A watcher, as its client sees it.
+/// Client-side state of a watcher.
 #[derive(Debug)]
 struct Watcher {
     request: CreateWatchRequest,
-    /// The first revision that it has not been told of.
+    /// First revision not yet delivered.
     next: i64,
-    /// It may have been behind at some time, so that a compaction may overtake it.
+    /// The watcher may have fallen behind at some point, so a compaction may cancel it.
     may_lag: bool,
 }
 
-/// A stream, as its client sees it.
+/// Client-side state of a stream.
 #[derive(Default)]
 struct Client {
     watchers: BTreeMap<i64, Watcher>,
-    /// Requests that are not answered yet.
+    /// Create requests awaiting a response.
     creating: VecDeque<CreateWatchRequest>,
     cancelling: VecDeque<i64>,
-    /// Responses that it has not read, by weight.
+    /// Weights of the unread responses.
     unread: VecDeque<usize>,
-    /// What it read and did not tell the server yet.
+    /// Weight read but not yet acknowledged to the server.
     untold: usize,
     reads: bool,
 }
@@ -88,9 +88,9 @@ struct World {
     now: Instant,
     leader: Keyspace,
     member: Keyspace<Store>,
-    /// What the member has not applied.
+    /// Entries that the member has not applied yet.
     log: VecDeque<(Position, Command)>,
-    /// Everything that ever happened, and what is there.
+    /// All events so far.
     history: Vec<Happened>,
     present: BTreeMap<Bytes, KeyValue>,
     watches: WatchDispatcher,
@@ -136,7 +136,7 @@ impl World {
         KEYS[self.chance.below(KEYS.len() as u64) as usize]
     }
 
-    /// A random end for a range.
+    /// Picks a random range end.
     fn end(&mut self) -> &'static str {
         match self.chance.below(4) {
             0 | 1 => "",
@@ -163,7 +163,7 @@ impl World {
         }
     }
 
-    /// The leader applies a command; the model notes what happened.
+    /// Applies a random command on the leader and records its events in the model.
     fn write(&mut self) {
         let command = self.command();
         let Position { epoch, index } = self.leader.applied();
@@ -185,7 +185,7 @@ impl World {
         self.log.push_back((position, command));
     }
 
-    /// One turn of the member's driver.
+    /// Runs one iteration of the member's driver loop.
     fn turn(&mut self) {
         let head = self.member.revision();
         if self.chance.one_in(1, 40) {
@@ -209,12 +209,12 @@ impl World {
         }
         self.watches.check();
         self.member.sweep(self.chance.below(8) as usize);
-        // Everything up to here may leave memory: the watches have looked at it.
+        // The dispatcher has processed these revisions, so they may be evicted from memory.
         let values = self.member.values();
         values.cold.set(values.cold.get().max(head - self.chance.below(6) as i64));
     }
 
-    /// The page arrives, read just now, or a while ago.
+    /// Delivers a page, possibly after further writes and sweeps.
     fn read_page(&mut self, want: PageRequest) {
         if self.chance.one_in(1, 10) {
             return self.watches.unread();
@@ -305,7 +305,7 @@ impl World {
         }
     }
 
-    /// Clients read, and now and then say so.
+    /// Lets clients read responses and occasionally acknowledge them.
     fn read(&mut self, all: bool) {
         for (&id, client) in &mut self.clients {
             let many = if all { client.unread.len() } else { self.chance.below(4) as usize };
@@ -318,7 +318,7 @@ impl World {
         }
     }
 
-    /// Takes what is said, and judges it.
+    /// Drains and verifies the dispatcher's responses.
     fn hear(&mut self) {
         let responses: Vec<_> = self.watches.responses().collect();
         for (stream, response) in responses {
@@ -361,7 +361,7 @@ impl World {
         self.watches.check();
     }
 
-    /// Once everybody reads and nothing more is written, everybody hears of everything.
+    /// Checks that every watcher receives all its events once writes stop and all clients read.
     fn settle(&mut self) {
         while let Some((position, command)) = self.log.pop_front() {
             let _ = self.member.apply(position, command, &mut Vec::new());
@@ -383,17 +383,17 @@ impl World {
                 break;
             }
         }
-        assert_eq!(self.watches.behind(), 0, "everybody catches up");
+        assert_eq!(self.watches.behind(), 0, "all watchers catch up");
         for (id, client) in &self.clients {
             for (watch_id, watcher) in &client.watchers {
                 let missed = expected(watcher, &self.history, head);
-                assert!(missed.is_empty(), "{id:?} {watch_id} {watcher:?} was not told: {missed:?}");
+                assert!(missed.is_empty(), "{id:?} {watch_id} {watcher:?} missed {missed:?}");
             }
         }
     }
 }
 
-/// What a watcher is to be told up to a revision.
+/// Returns the undelivered events for `watcher` up to revision `upto`.
 fn expected<'a>(watcher: &Watcher, history: &'a [Happened], upto: i64) -> Vec<&'a Happened> {
     let CreateWatchRequest { key, range_end, no_put, no_delete, .. } = &watcher.request;
     let range = KeyRange::new(key, range_end);
@@ -425,7 +425,7 @@ fn judge<V: ValueStore>(
     let compacted = machine.status().compacted;
     match what {
         WatchPayload::Created => {
-            let request = client.creating.pop_front().expect("created only what was asked for");
+            let request = client.creating.pop_front().expect("a create request is pending");
             let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
             assert!(request.watch_id == 0 || request.watch_id == watch_id);
             let may_lag = next <= revision;
@@ -433,7 +433,7 @@ fn judge<V: ValueStore>(
             assert!(before.is_none(), "ids are unique in a stream");
         }
         WatchPayload::Refused(_) => {
-            let request = client.creating.pop_front().expect("refused only what was asked for");
+            let request = client.creating.pop_front().expect("a create request is pending");
             assert_eq!(watch_id, -1);
             let empty = !request.range_end.is_empty() && request.range_end != "\0" && request.range_end <= request.key;
             let negative = request.start_revision < 0;
@@ -441,34 +441,34 @@ fn judge<V: ValueStore>(
         }
         WatchPayload::Canceled => {
             assert_eq!(client.cancelling.pop_front(), Some(watch_id));
-            client.watchers.remove(&watch_id).expect("cancelled once");
+            client.watchers.remove(&watch_id).expect("the canceled watcher exists");
         }
         WatchPayload::Compacted { compact_revision } => {
-            let watcher = client.watchers.remove(&watch_id).expect("cancelled once");
+            let watcher = client.watchers.remove(&watch_id).expect("the canceled watcher exists");
             assert_eq!((compact_revision, revision), (compacted, 0));
-            assert!(watcher.next < compacted, "what it wants is there");
-            assert!(watcher.may_lag, "who keeps up is never overtaken: {watcher:?}");
+            assert!(watcher.next < compacted, "canceled although its next revision is not compacted");
+            assert!(watcher.may_lag, "compaction canceled a synced watcher: {watcher:?}");
             *compactions += 1;
         }
         WatchPayload::Progress => {
             assert!(revision <= head);
             assert!(watch_id != -1 || !client.watchers.is_empty());
-            assert!(held < options.room_max, "not while there is no room");
+            assert!(held < options.room_max, "progress sent to a full stream");
             for (id, watcher) in &client.watchers {
                 if watch_id == -1 || watch_id == *id {
                     assert!(watch_id == -1 || watcher.request.progress_notify);
                     let missed = expected(watcher, history, revision);
-                    assert!(missed.is_empty(), "bookmarkable: {missed:?} was not told to {id} (others behind: {behind})");
+                    assert!(missed.is_empty(), "bookmarkable: {missed:?} was not delivered to {id} (others behind: {behind})");
                 }
             }
         }
         WatchPayload::Events { events, prev_kv, fragment } => {
-            let watcher = client.watchers.get_mut(&watch_id).expect("only who is there is told");
+            let watcher = client.watchers.get_mut(&watch_id).expect("the watcher exists");
             assert_eq!((prev_kv, fragment), (watcher.request.prev_kv, watcher.request.fragment));
-            assert!(held < options.room_max, "there was room");
+            assert!(held < options.room_max, "events sent to a full stream");
             assert!(revision <= head && !events.is_empty());
             let expected = expected(watcher, history, revision);
-            // Of the very revision of a compaction only each key's last change is kept.
+            // At the compact revision, only each key's last change is kept.
             let kept = |at: Revision, change: &KeyChange| {
                 let superseded = |happened: &Happened| {
                     happened.at.main == at.main && happened.at > at && happened.change.key() == change.key()
@@ -482,9 +482,9 @@ fn judge<V: ValueStore>(
             if prev_kv {
                 for event in &events {
                     let happened =
-                        history.iter().find(|happened| happened.at == event.revision).expect("told only what happened");
+                        history.iter().find(|happened| happened.at == event.revision).expect("the event is in the history");
                     let readable = happened.at.main > compacted;
-                    assert_eq!(event.prev_kv, happened.before.clone().filter(|_| readable), "before {}", happened.at);
+                    assert_eq!(event.prev_kv, happened.before.clone().filter(|_| readable), "prev_kv at {}", happened.at);
                 }
             }
             *told += events.len();
@@ -506,7 +506,7 @@ fn whoever_watches_is_told_everything_once_and_in_order() {
         told += world.told;
         compacted += world.compacted;
     }
-    assert!(told > 40_000 && compacted > 500 && lagged > 50_000, "the test tests something: {told}, {compacted}, {lagged}");
+    assert!(told > 40_000 && compacted > 500 && lagged > 50_000, "insufficient coverage: {told} events, {compacted} compacted watchers, {lagged} lag samples");
 }
 
 #[test]
@@ -529,7 +529,7 @@ fn the_keys_of_all_watchers_have_so_much_room_and_give_it_back() {
     };
     assert!(create(&mut watches, one, "four", ""));
     assert!(create(&mut watches, other, "aaa", "bbb"));
-    assert!(!create(&mut watches, other, "k", ""), "that is one byte too many");
+    assert!(!create(&mut watches, other, "k", ""), "one byte over the limit");
     watches.close(one);
     assert!(create(&mut watches, other, "fore", "") && !create(&mut watches, other, "k", ""));
 }

@@ -7,33 +7,33 @@ use bytes::Bytes;
 /// A successful auth response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AuthAnswer {
-    /// To what only had to be done.
+    /// Success without a payload.
     Done,
-    /// To [`super::AuthRequest::Status`].
+    /// Response to [`super::AuthRequest::Status`].
     Status {
-        /// Whether rights are judged.
+        /// Whether auth is enabled.
         enabled: bool,
         /// The auth revision.
         revision: u64,
     },
-    /// To [`super::AuthRequest::Authenticate`].
+    /// Response to [`super::AuthRequest::Authenticate`].
     LoggedIn {
         /// The auth revision.
         revision: u64,
-        /// The entry before that of the log-in.
+        /// The log index preceding the authentication entry.
         after: u64,
     },
-    /// To a list of users or of roles, and to a question for one user's roles.
+    /// All users, all roles, or one user's roles.
     Names(Vec<Bytes>),
-    /// To a question for a role's permissions.
+    /// A role's permissions.
     Permissions(Vec<Permission>),
 }
 
 /// The stored credentials that a password is checked against.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoredPasswordHash {
-    /// The hash.
+    /// The password hash.
     pub password: PasswordHash,
-    /// The auth revision at which it was looked up.
+    /// The auth revision at the time of the lookup.
     pub revision: u64,
 }

@@ -1,18 +1,18 @@
-//! Permission checks: etcd's authApplierV3 (server/etcdserver/apply_auth.go), of 3.5.33.
+//! Permission checks, following authApplierV3 in etcd 3.5.33 (server/etcdserver/apply_auth.go).
 //!
-//! | request | needs |
+//! | Request | Required permission |
 //! |---|---|
-//! | range | to read the range |
-//! | put | to write the key and all keys that already hang on its lease; to read it, if the answer has what was there before |
-//! | delete | to write the range; to read it, likewise |
-//! | transaction | all of that for every step of both branches, at every level, and to read what is compared |
-//! | end of a lease | to write all its keys |
-//! | users and roles | `root`; but everybody may look at himself and at his roles |
+//! | range | read on the range |
+//! | put | write on the key and on all keys of its lease; read on the key if `prev_kv` is set |
+//! | delete | write on the range; also read if `prev_kv` is set |
+//! | transaction | the above for all operations in both branches, at any depth; read on compared keys |
+//! | lease revoke | write on all attached keys |
+//! | users and roles | `root`, except that users may read their own record and roles |
 //!
-//! Not all members judge all of that. Those before 3.5.28 and 3.5.30 do not look at nested transactions, at leases and at what was there before
-//! within transactions. Before 3.7, only the one whose client asks looks at what a writing transaction reads. And while an alarm is raised that came
-//! since its start, a Go member judges nothing (server/etcdserver/apply.go, Alarm). The server that receives such a command from a client checks
-//! [`PermissionQuery::Write`] first, so that it does not come to the log where members would differ.
+//! Go members skip some of these checks. Before 3.5.28 and 3.5.30, they ignore nested transactions, and leases and `prev_kv`
+//! within transactions. Before 3.7, only the member that received the request checks the reads of a write transaction. A Go
+//! member checks nothing while an alarm raised since its startup is active (server/etcdserver/apply.go, Alarm). To prevent
+//! divergence, the receiving server checks [`PermissionQuery::Write`] before proposing such a command.
 
 use super::reversed_range::PermissionTree;
 use super::spans::{SpanEnd, cover};
@@ -46,14 +46,15 @@ impl<V: ValueStore> Keyspace<V> {
         self.judge_of(caller.unwrap_or(&nobody)).command(command).map_err(KeyspaceError::from)
     }
 
-    /// Why a query is not answered to who asks. `revision`: the auth revision that his token was made at; `None`: he was looked up by name.
+    /// Checks that the user may run the query. `revision` is the token's auth revision, or `None` if the user was looked up by
+    /// name.
     pub(crate) fn judge_query(&self, user: &Bytes, revision: Option<u64>, query: &Query) -> Result<(), KeyspaceError> {
         self.auth.store.judge_query(&self.leases, user, revision, query)
     }
 
     /// Checks that the user may watch these keys.
     pub fn judge_watch(&self, user: &Bytes, revision: Option<u64>, key: &Bytes, range_end: &Bytes) -> Result<(), AuthError> {
-        // All of them: no key is smaller.
+        // An empty key means the smallest possible key.
         let key = if key.is_empty() { &Bytes::from_static(b"\0") } else { key };
         let caller = Caller { user: user.clone(), revision: revision.unwrap_or(self.auth.store.revision) };
         self.judge_of(&caller).range(Access::Read, key, range_end)
@@ -65,7 +66,7 @@ impl<V: ValueStore> Keyspace<V> {
 }
 
 impl AuthStore {
-    /// See [`Keyspace::judge_query`].
+    /// See [`Keyspace::authorize_query`].
     pub(crate) fn judge_query(
         &self,
         leases: &Leases,
@@ -84,7 +85,8 @@ impl AuthStore {
             Query::May(right) => judge.right(right)?,
             _ => {}
         }
-        // As in etcd (doSerialize): who is asked for anything but keys does not mind when the token was made. Nor does `root` who asks for a lease's.
+        // As in etcd (doSerialize), only queries that return keys reject a stale token. `root` is exempt when reading a lease's
+        // keys.
         let keys = match query {
             Query::Range(_) | Query::Txn(_) => true,
             Query::May(PermissionQuery::ReadLease(_)) => judge.root().is_err(),
@@ -135,7 +137,7 @@ impl Authorizer<'_> {
         self.store.users.get(&self.caller.user)
     }
 
-    /// etcd's IsAdminPermitted. `root` may go on whatever has changed meanwhile: leases that run out are ended in his name.
+    /// etcd's IsAdminPermitted. Ignores the auth revision, because expired leases are revoked as `root`.
     fn root(&self) -> Result<(), AuthError> {
         if !self.store.is_enabled() {
             return Ok(());
@@ -173,7 +175,7 @@ impl Authorizer<'_> {
         })
     }
 
-    /// Whether all keys of a lease may be written. There may be none, or no lease.
+    /// Requires write permission on all of a lease's keys. Succeeds if the lease is empty or unknown.
     fn write_lease(&self, id: i64) -> Result<(), AuthError> {
         self.lease(Access::Write, id)
     }
@@ -185,7 +187,7 @@ impl Authorizer<'_> {
         self.leases.keys_of(id).try_for_each(|key| self.range(want, key, &Bytes::new()))
     }
 
-    /// Spares a look at each of a lease's keys.
+    /// Fast path that avoids checking each key of a lease.
     fn may_everything(&self, want: Access) -> bool {
         self.caller.revision >= self.store.revision
             && self.user().is_some_and(|user| {
@@ -196,7 +198,7 @@ impl Authorizer<'_> {
 
     fn auth(&self, request: &AuthRequest) -> Result<(), AuthError> {
         match request {
-            // His password was compared before.
+            // The password has already been verified.
             AuthRequest::Authenticate { .. } => Ok(()),
             AuthRequest::UserGet { name } => self.root().or_else(|why| if *name == self.caller.user { Ok(()) } else { Err(why) }),
             AuthRequest::RoleGet { name } => {
@@ -216,7 +218,7 @@ impl Authorizer<'_> {
             {
                 Err(AuthError::UserEmpty)
             }
-            // Whether he is in the store or not: he has a token.
+            // A token suffices, even if the user is not in the store.
             PermissionQuery::LoggedIn => Ok(()),
             PermissionQuery::Root => self.root(),
             PermissionQuery::ReadLease(id) => self.lease(Access::Read, *id),
@@ -240,7 +242,7 @@ impl Command {
     }
 }
 
-/// Whom a leader ends leases for that have run out.
+/// The identity under which the leader revokes expired leases.
 pub(crate) fn root(store: &AuthStore) -> Option<Caller> {
     store.is_enabled().then(|| Caller { user: Bytes::from_static(ROOT), revision: store.revision })
 }

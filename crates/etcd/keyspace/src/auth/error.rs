@@ -2,16 +2,16 @@
 
 use core::fmt;
 
-/// An auth error, with etcd's own message.
+/// An auth error. `Display` matches etcd's message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AuthError {
-    /// Rights are to be judged, and there is nobody who could change them.
+    /// Auth cannot be enabled without a `root` user.
     RootUserNotExist,
-    /// The same: there is a user `root`, who does not have the role.
+    /// Auth cannot be enabled because the `root` user lacks the `root` role.
     RootRoleNotExist,
     /// A user of that name exists.
     UserAlreadyExist,
-    /// Nobody said who asks; or a user without a name is to be made.
+    /// The request is unauthenticated, or a new user's name is empty.
     UserEmpty,
     /// No such user.
     UserNotFound,
@@ -19,30 +19,30 @@ pub enum AuthError {
     RoleAlreadyExist,
     /// No such role.
     RoleNotFound,
-    /// A role without a name is to be made.
+    /// A new role's name is empty.
     RoleEmpty,
-    /// No such user, or not that password.
+    /// Unknown user or wrong password.
     Failed,
-    /// A password was given for a user who has none, or is no hash of one.
+    /// A password was given for a passwordless user, or the password hash is invalid.
     NoPasswordUser,
-    /// A permission is to be granted that is missing.
+    /// A grant request contains no permission.
     PermissionNotGiven,
-    /// Who asks may not do that.
+    /// The caller lacks the required permission.
     PermissionDenied,
-    /// The user does not have the role that is to be taken from him.
+    /// The user does not have the role being revoked.
     RoleNotGranted,
-    /// The role does not have the permission that is to be taken from it.
+    /// The role does not have the permission being revoked.
     PermissionNotGranted,
-    /// Rights are not judged, so nobody needs to log in.
+    /// Authentication was attempted while auth is disabled.
     NotEnabled,
-    /// It would leave nobody who can change rights, or is no range.
+    /// The change would remove root access, or the permission's range is invalid.
     InvalidManagement,
-    /// Users or roles have changed since it was found out who asks.
+    /// Users or roles have changed since the caller authenticated.
     OldRevision,
 }
 
 impl AuthError {
-    /// The number of the gRPC status code that goes with the text.
+    /// The gRPC status code.
     pub(crate) fn code(self) -> u32 {
         match self {
             AuthError::NoPasswordUser => 2, // UNKNOWN

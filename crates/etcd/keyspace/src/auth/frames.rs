@@ -1,4 +1,4 @@
-//! Users and roles in a snapshot: see [`crate::snapshot`] for the layout. A store that nobody has touched takes no frame.
+//! Snapshot encoding of users and roles. See [`crate::snapshot`] for the layout. A default store produces no frames.
 
 use super::{AuthStore, PasswordHash, Permission, PermissionKind, Role, User};
 use crate::restore::Frame;
@@ -36,7 +36,7 @@ pub(crate) fn encode(store: &AuthStore, out: &mut Vec<u8>) {
     }
 }
 
-/// Takes in a frame, if it is of users and roles.
+/// Decodes an auth, role or user frame into `store`.
 pub(crate) fn take(store: &mut AuthStore, frame: &mut Frame) -> Result<(), RestoreError> {
     match frame.kind {
         kind::AUTH => {
@@ -45,7 +45,7 @@ pub(crate) fn take(store: &mut AuthStore, frame: &mut Frame) -> Result<(), Resto
         }
         kind::ROLE => {
             let name = name(frame)?;
-            frame.check(store.roles.last_key_value().is_none_or(|(last, _)| *last < name), "roles in order")?;
+            frame.check(store.roles.last_key_value().is_none_or(|(last, _)| *last < name), "roles sorted by name")?;
             let mut permissions = Vec::new();
             while !frame.is_empty() {
                 let kind = PermissionKind::of(frame.u32()?.cast_signed());
@@ -55,28 +55,28 @@ pub(crate) fn take(store: &mut AuthStore, frame: &mut Frame) -> Result<(), Resto
         }
         kind::USER => {
             let name = name(frame)?;
-            frame.check(store.users.last_key_value().is_none_or(|(last, _)| *last < name), "users in order")?;
+            frame.check(store.users.last_key_value().is_none_or(|(last, _)| *last < name), "users sorted by name")?;
             let no_password = choice(frame)?;
             let password = PasswordHash(owned(frame)?);
             let mut roles = Vec::new();
             while !frame.is_empty() {
                 roles.push(owned(frame)?);
             }
-            frame.check(roles.is_sorted(), "a user's roles in order")?;
+            frame.check(roles.is_sorted(), "a user's roles sorted by name")?;
             store.users.insert(name, User { password, roles, no_password });
         }
-        _ => frame.check(false, "users or roles")?,
+        _ => frame.check(false, "an auth, role or user frame")?,
     }
     Ok(())
 }
 
 fn name(frame: &mut Frame) -> Result<Bytes, RestoreError> {
     let name = owned(frame)?;
-    frame.check(!name.is_empty(), "a name")?;
+    frame.check(!name.is_empty(), "a non-empty name")?;
     Ok(name)
 }
 
-/// It shall not keep the piece alive that it came with.
+/// Copies the bytes, since a slice would keep the entire snapshot chunk alive.
 fn owned(frame: &mut Frame) -> Result<Bytes, RestoreError> {
     Ok(Bytes::copy_from_slice(&frame.bytes()?))
 }
@@ -87,12 +87,12 @@ fn choice_number(choice: Option<bool>) -> u8 {
 
 fn choice(frame: &mut Frame) -> Result<Option<bool>, RestoreError> {
     let number = frame.u8()?;
-    frame.check(number <= 2, "no, yes or neither")?;
+    frame.check(number <= 2, "an optional boolean (0, 1 or 2)")?;
     Ok((number > 0).then_some(number == 2))
 }
 
 impl PermissionKind {
-    /// Its number in etcd's messages.
+    /// The protobuf enum value.
     pub fn number(self) -> i32 {
         match self {
             PermissionKind::Read => 0,
@@ -102,7 +102,7 @@ impl PermissionKind {
         }
     }
 
-    /// What a number in etcd's messages stands for.
+    /// Converts from the protobuf enum value.
     pub fn of(number: i32) -> PermissionKind {
         match number {
             0 => PermissionKind::Read,

@@ -5,29 +5,29 @@ use crate::{Keyspace, ValueStore};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A change of the logins. It is the same on every member, so that a token is good at all of them.
+/// A change to the set of valid tokens. Every member sees the same events, so a token is valid cluster-wide.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LoginEvent {
-    /// A user has logged in.
+    /// A user authenticated.
     In {
-        /// Who.
+        /// The user name.
         user: Bytes,
-        /// What his token begins with.
+        /// The token prefix.
         token: Bytes,
     },
     /// A user was deleted or has a new password. The user's tokens are now invalid.
     Out {
-        /// Who.
+        /// The user name.
         user: Bytes,
     },
-    /// Rights are not judged any more: no token is good any more.
+    /// Auth was disabled, which invalidates all tokens.
     AllOut,
 }
 
-/// The login events since the caller last took them.
+/// Login events that have not been taken yet.
 #[derive(Debug, Default)]
 pub(crate) struct LoginEventQueue {
-    /// Whether events are recorded. False until the caller asks for them for the first time.
+    /// False until events are first taken.
     is_kept: bool,
     news: Vec<LoginEvent>,
 }
@@ -41,14 +41,14 @@ impl LoginEventQueue {
 }
 
 impl AuthStoreAndEvents {
-    /// Goes on with the account of the machine that this one replaces.
+    /// Keeps recording events if the replaced state machine did.
     pub(crate) fn succeed(&mut self, before: &AuthStoreAndEvents) {
         self.account.is_kept = before.account.is_kept;
     }
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// What happened to log-ins since this was last called. From the first call on an account is kept, so it is to be called again and again.
+    /// Takes the login events since the last call. The first call enables recording, so the caller must keep draining the queue.
     pub fn take_login_news(&mut self) -> Vec<LoginEvent> {
         self.auth.account.is_kept = true;
         core::mem::take(&mut self.auth.account.news)

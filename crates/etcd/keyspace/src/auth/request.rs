@@ -5,128 +5,128 @@ use alloc::boxed::Box;
 use bytes::Bytes;
 use core::fmt;
 
-/// A command about users and roles: etcd's requests as plain data.
+/// etcd's auth requests as plain data.
 ///
-/// Names are bytes: Go's members take any into the log.
+/// Names are bytes, because Go members accept arbitrary bytes into the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AuthRequest {
-    /// From now on rights are judged.
+    /// Enables auth.
     Enable,
-    /// From now on everybody may do everything.
+    /// Disables auth.
     Disable,
-    /// Are rights judged?
+    /// Returns whether auth is enabled.
     Status,
-    /// Logs in a user whose password was correct.
+    /// Authenticates a user whose password has been verified.
     Authenticate {
-        /// Who.
+        /// The user name.
         user: Bytes,
-        /// What his token begins with; empty: it is none that members remember.
+        /// The token prefix. Empty for tokens that members do not store.
         token: Bytes,
     },
-    /// Makes a user.
+    /// Creates a user.
     UserAdd {
-        /// His name.
+        /// The user name.
         name: Bytes,
-        /// His password; `None`: what was sent is no hash.
+        /// The password hash, or `None` if the supplied hash is invalid.
         password: Option<PasswordHash>,
-        /// He never logs in with a password.
+        /// Disables password authentication for this user.
         no_password: bool,
     },
     /// Deletes a user.
     UserDelete {
-        /// Who.
+        /// The user name.
         name: Bytes,
     },
-    /// Gives a user another password.
+    /// Changes a user's password.
     UserChangePassword {
-        /// Who.
+        /// The user name.
         name: Bytes,
-        /// The new one; `None`: what was sent is no hash.
+        /// The new password hash, or `None` if the supplied hash is invalid.
         password: Option<PasswordHash>,
     },
-    /// Gives a user a role.
+    /// Grants a role to a user.
     UserGrantRole {
-        /// Who.
+        /// The user name.
         user: Bytes,
-        /// Which.
+        /// The role name.
         role: Bytes,
     },
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     UserRevokeRole {
-        /// Who.
+        /// The user name.
         user: Bytes,
-        /// Which.
+        /// The role name.
         role: Bytes,
     },
-    /// Which roles does a user have?
+    /// Lists a user's roles.
     UserGet {
-        /// Who.
+        /// The user name.
         name: Bytes,
     },
-    /// Who is there?
+    /// Lists all users.
     UserList,
-    /// Makes a role.
+    /// Creates a role.
     RoleAdd {
-        /// Its name.
+        /// The role name.
         name: Bytes,
     },
-    /// Deletes a role, and takes it from all who have it.
+    /// Deletes a role and revokes it from all users.
     RoleDelete {
-        /// Which.
+        /// The role name.
         name: Bytes,
     },
-    /// What does a role permit?
+    /// Lists a role's permissions.
     RoleGet {
-        /// Which.
+        /// The role name.
         name: Bytes,
     },
-    /// Which roles are there?
+    /// Lists all roles.
     RoleList,
-    /// Gives a role a permission.
+    /// Grants a permission to a role.
     RoleGrantPermission {
-        /// Which role.
+        /// The role name.
         name: Bytes,
-        /// Which permission.
+        /// The permission to grant.
         permission: Option<Permission>,
     },
-    /// Takes a permission from a role.
+    /// Revokes a permission from a role.
     RoleRevokePermission {
-        /// Which role.
+        /// The role name.
         name: Bytes,
-        /// The key that it is for, or the first of the range.
+        /// The permission's key, or the start of its range.
         key: Bytes,
-        /// The end of that range.
+        /// The end of the range.
         range_end: Bytes,
     },
 }
 
-/// The identity of the caller, as a member determined it before the request went into the log.
+/// The caller's identity, resolved by the receiving member before it proposed the request.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Caller {
-    /// His name; empty: he did not say.
+    /// The user name. Empty if unauthenticated.
     pub user: Bytes,
-    /// The auth revision at which he was known; 0: he did not say who he is.
+    /// The auth revision at authentication, or 0 if unauthenticated.
     pub revision: u64,
 }
 
 /// A privilege that is checked separately from the permission check of a whole request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PermissionQuery {
-    /// Anything that every logged-in user may do.
+    /// The caller is authenticated.
     LoggedIn,
-    /// Whatever only `root` may.
+    /// The caller has the `root` role.
     Root,
-    /// To be told the keys of a lease.
+    /// The caller may list this lease's keys.
     ReadLease(i64),
-    /// To renew a lease.
+    /// The caller may renew this lease.
     RenewLease(i64),
-    /// To be told of all leases.
+    /// The caller may list all leases.
     ReadLeases,
-    /// To do this, which is to go into the log.
+    /// The caller may run this command, which is about to be proposed.
     Write(Box<crate::Command>),
 }
 
-/// A bcrypt password hash, as text. It is hidden when a value that holds it is printed.
+/// A bcrypt password hash, as text. Redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct PasswordHash(pub Bytes);
 

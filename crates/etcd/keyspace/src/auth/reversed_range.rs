@@ -1,30 +1,31 @@
 //! The permission check for a range whose end is before its start.
 //!
-//! It holds no key, but whether it is permitted decides whether the rest of its transaction is carried out, and all members have to decide alike. etcd looks for
-//! a permission that covers the first key, in a tree that is made for ranges which end behind it (pkg/adt/interval_tree.go): of such a range it passes
-//! over parts of the tree. So the answer depends on the tree's shape, and here it has the same: red and black (Cormen, Introduction to Algorithms,
-//! chapter 13), by first keys, filled in the order of the roles' names and of their permissions.
+//! Such a range is empty, but the check decides whether the rest of its transaction runs, so all members must agree. etcd
+//! searches for a permission that covers the start key in an interval tree that assumes start < end (pkg/adt/interval_tree.go),
+//! and skips subtrees for a reversed range. The result thus depends on the tree's shape, which this module reproduces: a
+//! red-black tree (Cormen, Introduction to Algorithms, chapter 13) ordered by start key, with insertion in order of role name and
+//! then permission.
 
 use super::Permission;
 use super::spans::{SpanEnd, end};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// The place of a node that is not there. It is black.
+/// Index of the black sentinel node.
 const NONE: usize = 0;
 
-/// A tree of permissions, ordered by first key.
+/// A red-black tree of permissions, ordered by start key.
 pub(super) struct PermissionTree {
     nodes: Vec<Node>,
     root: usize,
 }
 
 struct Node {
-    /// No key at all comes behind all others, as in etcd.
+    /// An empty key sorts last, as in etcd.
     first: SpanEnd,
     end: SpanEnd,
     parent: usize,
-    /// What begins before it, and what does not.
+    /// Left and right child. Equal start keys go right.
     children: [usize; 2],
     is_red: bool,
 }
@@ -37,7 +38,7 @@ impl PermissionTree {
         tree
     }
 
-    /// Whether etcd finds a permission that covers `key`, asked for a range that ends at `range_end`, which is not behind it.
+    /// Whether etcd finds a permission covering `key` when queried with `range_end <= key`.
     pub(super) fn covers(&self, key: &Bytes, range_end: &Bytes) -> bool {
         self.covers_below(self.root, &place(key), &place(range_end))
     }
@@ -50,7 +51,7 @@ impl PermissionTree {
         if key < first {
             return self.covers_below(*before, key, range_end);
         }
-        // What is below is passed over if this one begins behind the end that was asked for.
+        // Both subtrees are skipped if this node starts at or after `range_end`.
         key < end
             || first < range_end && (self.covers_below(*before, key, range_end) || self.covers_below(*behind, key, range_end))
     }
@@ -71,7 +72,7 @@ impl PermissionTree {
         self.balance(new);
     }
 
-    /// No red node has a red parent.
+    /// Restores the invariant that no red node has a red parent.
     fn balance(&mut self, mut at: usize) {
         while self.nodes[self.nodes[at].parent].is_red {
             let parent = self.nodes[at].parent;
@@ -95,7 +96,7 @@ impl PermissionTree {
         self.nodes[root].is_red = false;
     }
 
-    /// Moves a node down to this side; its child of the other side takes its place.
+    /// Rotates a node down toward `side`. Its opposite child replaces it.
     fn rotate(&mut self, at: usize, side: usize) {
         let child = self.nodes[at].children[1 - side];
         let (inner, parent) = (self.nodes[child].children[side], self.nodes[at].parent);
@@ -134,7 +135,7 @@ mod tests {
         PermissionTree::of(permissions.iter()).covers(&key.into(), &range_end.into())
     }
 
-    /// What Go etcd 3.5.16 says.
+    /// Expected results are from Go etcd 3.5.16.
     #[test]
     fn what_begins_behind_the_end_hides_what_is_below_it() {
         let three = [("a", "b"), ("c", "d"), ("e", "f")];
@@ -158,7 +159,7 @@ mod tests {
     }
 
     impl PermissionTree {
-        /// Puts all first keys into `found`; returns how many black nodes are on each way down.
+        /// Collects the start keys in order and returns the black height.
         fn look(&self, at: usize, found: &mut Vec<SpanEnd>) -> usize {
             if at == NONE {
                 return 1;

@@ -7,14 +7,14 @@ use bytes::Bytes;
 /// The kind of a permission.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum PermissionKind {
-    /// To read.
+    /// Read access.
     #[default]
     Read,
-    /// To write.
+    /// Write access.
     Write,
-    /// Both.
+    /// Read and write access.
     ReadWrite,
-    /// A number that the protocol does not define. It permits nothing.
+    /// An unknown protobuf enum value. Grants no access.
     Undefined(i32),
 }
 
@@ -31,16 +31,16 @@ impl PermissionKind {
 /// A permission to read or write a key or a range.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Permission {
-    /// What.
+    /// The granted access.
     pub kind: PermissionKind,
-    /// The key, or the first of the range.
+    /// The key, or the start of the range.
     pub key: Bytes,
-    /// Where the range ends; see [`crate::KeyRange`].
+    /// The end of the range; see [`crate::KeyRange`].
     pub range_end: Bytes,
 }
 
 impl Permission {
-    /// Whether there are keys for which it could be. Older members took others, too, which permit nothing.
+    /// Whether the permission covers any key. Older members also accepted invalid ones, which grant nothing.
     pub(super) fn is_valid(&self) -> bool {
         let Permission { key, range_end, .. } = self;
         !key.is_empty() && (range_end.is_empty() || range_end[..] == *b"\0" || key < range_end)
@@ -51,7 +51,7 @@ impl Permission {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Role {
     permissions: Vec<Permission>,
-    /// What they come to.
+    /// The merged key spans derived from `permissions`.
     reads: KeySpans,
     writes: KeySpans,
 }
@@ -65,23 +65,24 @@ impl Role {
         Role { reads: spans(PermissionKind::reads), writes: spans(PermissionKind::writes), permissions }
     }
 
-    /// What it permits, by key.
+    /// The permissions, sorted by key.
     pub fn permissions(&self) -> &[Permission] {
         &self.permissions
     }
 
-    /// The permissions to read, or to write, in their order.
+    /// The permissions that grant write access if `is_write`, otherwise read access, in order.
     pub(super) fn permitting(&self, to_write: bool) -> impl Iterator<Item = &Permission> {
         let permits = if to_write { PermissionKind::writes } else { PermissionKind::reads };
         self.permissions.iter().filter(move |permission| permits(permission.kind))
     }
 
-    /// The keys that a user with this role may read, or write.
+    /// The writable keys if `is_write`, otherwise the readable keys.
     pub(super) fn spans(&self, to_write: bool) -> &KeySpans {
         if to_write { &self.writes } else { &self.reads }
     }
 
-    /// Adds a permission. It takes the place of one for the same range only if that is the first of its key, as in etcd; otherwise both stay.
+    /// Adds a permission. As in etcd, it replaces one with the same range only if that is the first with its start key. Otherwise
+    /// both are kept.
     pub(super) fn grant(&mut self, permission: Permission) {
         let mut permissions = core::mem::take(&mut self.permissions);
         let first = permissions.partition_point(|other| other.key < permission.key);
@@ -95,7 +96,7 @@ impl Role {
         *self = Role::new(permissions);
     }
 
-    /// Takes away what is permitted for just this range; false if nothing was.
+    /// Removes the permissions for exactly this range. Returns false if there were none.
     pub(super) fn revoke(&mut self, key: &[u8], range_end: &[u8]) -> bool {
         let mut permissions = core::mem::take(&mut self.permissions);
         let before = permissions.len();

@@ -1,10 +1,10 @@
-//! The keys that several permissions cover together (etcd: range_perm_cache.go).
+//! The union of the key ranges of several permissions (etcd: range_perm_cache.go).
 
 use super::Permission;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// The end of a span of keys: before a key, or unbounded.
+/// The exclusive end of a key span.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum SpanEnd {
     Before(Bytes),
@@ -12,7 +12,7 @@ pub(super) enum SpanEnd {
 }
 
 impl SpanEnd {
-    /// Of a range that is more than one key.
+    /// Converts a non-empty `range_end`.
     pub(super) fn of_range(range_end: &Bytes) -> SpanEnd {
         if range_end[..] == *b"\0" { SpanEnd::Nowhere } else { SpanEnd::Before(range_end.clone()) }
     }
@@ -25,12 +25,12 @@ impl SpanEnd {
     }
 }
 
-/// Spans of keys, in order. None touches the next.
+/// Sorted key spans that neither overlap nor touch.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct KeySpans(Vec<(Bytes, SpanEnd)>);
 
 impl KeySpans {
-    /// What these permissions cover.
+    /// Merges the ranges of `permissions`.
     pub(super) fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> KeySpans {
         let mut all: Vec<(Bytes, SpanEnd)> = permissions.map(|permission| (permission.key.clone(), end(permission))).collect();
         all.sort_unstable();
@@ -48,7 +48,7 @@ impl KeySpans {
         KeySpans(spans)
     }
 
-    /// The end of the span that `key` is in.
+    /// The end of the span that contains `key`.
     pub(super) fn end_at(&self, key: &[u8]) -> Option<&SpanEnd> {
         let behind = self.0.partition_point(|(first, _)| &first[..] <= key);
         let (_, end) = &self.0[..behind].last()?;
@@ -56,10 +56,10 @@ impl KeySpans {
     }
 }
 
-/// Where what a permission is for ends.
+/// The exclusive end of a permission's range.
 pub(super) fn end(permission: &Permission) -> SpanEnd {
     if permission.range_end.is_empty() {
-        // The next key that there can be.
+        // The key's immediate successor.
         let mut next = Vec::with_capacity(permission.key.len() + 1);
         next.extend_from_slice(&permission.key);
         next.push(0);
@@ -69,7 +69,7 @@ pub(super) fn end(permission: &Permission) -> SpanEnd {
     }
 }
 
-/// Whether these cover all keys of a range together; `range_end` empty: one key. It does not end before it begins.
+/// Whether the union of `spans` covers a range, which must not be reversed. An empty `range_end` denotes a single key.
 pub(super) fn cover<'a>(spans: impl Iterator<Item = &'a KeySpans> + Clone, key: &Bytes, range_end: &Bytes) -> bool {
     let wanted = (!range_end.is_empty()).then(|| SpanEnd::of_range(range_end));
     let mut at = key.clone();

@@ -4,7 +4,7 @@ use crate::varint::put_varint;
 use crate::{KeyChange, KeyValue, Revision};
 use alloc::vec::Vec;
 
-/// Appends a change as a row of etcd's bucket `key`: its key, whose length is returned, and its value.
+/// Appends a change as a row of etcd's `key` bucket: the row key, then the value. Returns the row key's length.
 pub fn etcd_row(at: Revision, change: &KeyChange, out: &mut Vec<u8>) -> usize {
     let begun = out.len();
     out.extend(at.main.to_be_bytes());
@@ -15,8 +15,8 @@ pub fn etcd_row(at: Revision, change: &KeyChange, out: &mut Vec<u8>) -> usize {
     }
     let length = out.len() - begun;
     match change {
-        // No client can write the empty key. It stands for a row without a value, by which a restore of etcd's raises the revision (etcdutl:
-        // unsafeBumpBucketsRevision), and which its members keep.
+        // Clients cannot write the empty key. It represents the valueless row that etcd's restore inserts to bump the revision
+        // (etcdutl: unsafeBumpBucketsRevision), which Go members retain.
         KeyChange::Put(kv) if kv.key.is_empty() => {}
         KeyChange::Put(kv) => encode_key_value(kv, out),
         KeyChange::Delete { key } => encode_key_value(&KeyValue { key: key.clone(), ..KeyValue::default() }, out),
@@ -24,7 +24,7 @@ pub fn etcd_row(at: Revision, change: &KeyChange, out: &mut Vec<u8>) -> usize {
     length
 }
 
-/// mvccpb.KeyValue in protobuf: fields in order, zeros left out.
+/// Encodes an mvccpb.KeyValue as protobuf, with fields in order and zero values omitted.
 fn encode_key_value(kv: &KeyValue, out: &mut Vec<u8>) {
     encode_bytes(1, &kv.key, out);
     encode_number(2, kv.create_revision, out);
@@ -76,6 +76,6 @@ mod tests {
 
         row.clear();
         let raised = KeyValue { create_revision: 2, mod_revision: 2, version: 1, ..KeyValue::default() };
-        assert_eq!(etcd_row(Revision::new(2, 0), &KeyChange::Put(raised), &mut row), row.len(), "there is no value");
+        assert_eq!(etcd_row(Revision::new(2, 0), &KeyChange::Put(raised), &mut row), row.len(), "row should have no value");
     }
 }

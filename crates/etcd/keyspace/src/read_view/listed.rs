@@ -10,21 +10,21 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A batch takes 8 MiB, and 12 MiB more while it is selected. Each costs a pass over the span in the index.
+/// Maximum keys per batch. A batch takes 8 MiB, plus 12 MiB during selection, and costs one index scan of the range.
 const BATCH_KEYS: usize = 1 << 18;
 
-/// The unread keys of a range, in the order of its answer.
+/// The unread keys of a range, in response order.
 #[derive(Clone, Debug)]
 pub(super) struct ListedKeys {
     batch: Arc<Vec<Bytes>>,
-    /// How many keys of the batch were read.
+    /// The number of keys consumed from `batch`.
     read: usize,
-    /// The range, and the rank of the batch's last key. `None`: there is no other batch.
+    /// The request and the rank of this batch's last key. `None` if this is the last batch.
     next_batch: Option<Arc<(RangeRequest, Rank)>>,
 }
 
 impl ListedKeys {
-    /// Lists the first batch. Also returns how many keys match: more than the limit, if that leaves any out.
+    /// Lists the first batch. Also returns the number of matching keys, which exceeds the limit if the result is truncated.
     pub(super) fn begin<V: ReadValues>(
         view: &BorrowedKeyspaceView<'_, V>,
         request: &RangeRequest,
@@ -34,32 +34,32 @@ impl ListedKeys {
         if request.sort_target != SortTarget::Value {
             return Self::select(view.index, request, upto, None, limit, V::pace);
         }
-        // All keys are one batch, or each batch would read all values from the disk again.
+        // Use a single batch, because each batch would have to reread all values from disk.
         let found = sorted_batch(view.index, request, upto, None, usize::MAX, V::pace).keys;
         let value = |place: usize| {
             V::pace();
             let (_, (_, history)) = found[place];
-            view.fetch(history.get_upto(upto).expect("it was found")).value
+            view.fetch(history.get_upto(upto).expect("key exists at this revision")).value
         };
         let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES, V::pace);
         let batch = order.take(limit).map(|place| found[place]).map(|(_, (key, _))| key.clone()).collect();
         (ListedKeys { batch: Arc::new(batch), read: 0, next_batch: None }, found.len())
     }
 
-    /// The next key with its history. At the end of a batch this scans the whole span. The caller heeds the limit.
+    /// The next key and its history. Rescans the entire range at the end of a batch. The caller enforces the limit.
     pub(super) fn next<'a>(&mut self, index: &'a Index, upto: Revision, pace: fn()) -> Option<&'a (Bytes, KeyHistory)> {
         if self.read == self.batch.len() {
             let (request, after) = &*self.next_batch.take()?;
-            // The old batch is freed first, unless a clone of the cursor has it.
+            // Free the old batch first, unless a cloned cursor shares it.
             self.batch = Arc::default();
             *self = Self::select(index, request, upto, Some(*after), BATCH_KEYS, pace).0;
         }
         let key = self.batch.get(self.read)?;
         self.read += 1;
-        Some(index.entry(key).expect("a view that has the revision has its keys"))
+        Some(index.entry(key).expect("view contains every key of a readable revision"))
     }
 
-    /// The memory that it takes.
+    /// Memory used by the batch.
     pub(super) fn bytes(&self) -> usize {
         size_of_val(&self.batch[..])
     }

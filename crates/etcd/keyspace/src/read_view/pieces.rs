@@ -1,4 +1,4 @@
-//! Reads ranges from views a piece at a time, so that an answer of any size needs a bounded buffer.
+//! Reads ranges from views in chunks, so that a response of any size needs only a bounded buffer.
 
 use super::ReadView;
 use super::listed::ListedKeys;
@@ -14,27 +14,27 @@ use crate::{
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// So many keys are measured together, in the order in which they were written: a file's pages are read once for all of them.
+/// Number of keys measured per batch. Their values are read in revision order, so each file page is read once per batch.
 const MEASURED_AT_ONCE: usize = 1 << 17;
 
-/// The position in a range that is read in pieces. Any view that has its revision can go on with it.
+/// The position in a chunked range read. Any view that contains its revision can resume it.
 #[derive(Clone, Debug)]
 pub struct RangeCursor {
     keys: RemainingKeys,
-    /// The last change that it sees.
+    /// The last visible change.
     upto: Revision,
-    /// How many keys are still to be read.
+    /// The number of unread keys.
     left: usize,
     keys_only: bool,
     is_of_deletion: bool,
 }
 
-/// Where the unread keys of a range are found.
+/// The source of a range's unread keys.
 #[derive(Clone, Debug)]
 enum RemainingKeys {
-    /// In the index, in key order.
+    /// The index, in key order.
     Span { next: Bytes, end: Option<Bytes> },
-    /// In a list: the range has another order, or filters.
+    /// A precomputed list, for sorted or filtered ranges.
     Listed(ListedKeys),
 }
 
@@ -44,7 +44,7 @@ impl RangeCursor {
         RangeCursor { keys, upto: Revision::default(), left: 0, keys_only: false, is_of_deletion: false }
     }
 
-    /// Whether its keys are the previous values of a deletion.
+    /// Whether this cursor reads the previous values of a delete.
     pub fn is_of_deletion(&self) -> bool {
         self.is_of_deletion
     }
@@ -54,7 +54,7 @@ impl RangeCursor {
         self.left == 0
     }
 
-    /// The memory that its list of keys takes, if it has one.
+    /// Memory used by the precomputed key list, if any.
     pub fn bytes(&self) -> usize {
         match &self.keys {
             RemainingKeys::Span { .. } => 0,
@@ -64,8 +64,8 @@ impl RangeCursor {
 }
 
 impl<V: ReadValues> ReadView<V> {
-    /// Begins to answer a range or a read-only transaction. The answer has its first keys, about so many `bytes` of them in all. The cursors
-    /// have the rest: one for each range in the answer.
+    /// Starts a range or read-only transaction. Returns a response with the first keys, about `bytes` in total, and one cursor
+    /// per range for the rest.
     pub fn begin_in_pieces(&self, query: &Query, mut bytes: usize) -> Result<(Answer, Vec<RangeCursor>), KeyspaceError> {
         let mut cursors = Vec::new();
         let mut begin = |request: &RangeRequest| {
@@ -84,12 +84,13 @@ impl<V: ReadValues> ReadView<V> {
                 let responses = ranges.into_iter().map(|range| begin(range).map(OpAnswer::Range)).collect::<Result<_, _>>()?;
                 Answer::Txn(TxnAnswer { revision: self.revision, succeeded, responses })
             }
-            _ => return Err(KeyspaceError::Unsupported("a query of a view that is not about keys".into())),
+            _ => return Err(KeyspaceError::Unsupported("a non-KV query on a read view".into())),
         };
         Ok((answer, cursors))
     }
 
-    /// The same for the answer to a command. There is a cursor for each of its [`Answer::key_lists`].
+    /// Like [`Self::begin_chunked`], for a command's deferred response. Returns one cursor per list in
+    /// [`KeyspaceResponse::key_lists`].
     pub fn begin_deferred(
         &self,
         deferred: DeferredAnswer,
@@ -112,7 +113,7 @@ impl<V: ReadValues> ReadView<V> {
         Ok((answer, cursors))
     }
 
-    /// The cursor for a range whose span has `count` keys, and whether the limit leaves any out.
+    /// Returns a cursor for a range of `count` keys, and whether the limit truncates it.
     fn find(&self, request: &RangeRequest, upto: Revision, count: i64) -> (RangeCursor, bool) {
         let (keys, matching) = if request.count_only || request.is_in_key_order() {
             let range = KeyRange::new(&request.key, &request.range_end);
@@ -126,18 +127,18 @@ impl<V: ReadValues> ReadView<V> {
         (RangeCursor { keys, upto, left, keys_only: request.keys_only, is_of_deletion: false }, left < matching)
     }
 
-    /// Whether this view can go on with a range.
+    /// Whether this view contains the cursor's revision.
     pub fn has(&self, cursor: &RangeCursor) -> bool {
         self.check_readable(cursor.upto).is_ok()
     }
 
-    /// The middle of a write needs the revision before it, too.
+    /// Reading in the middle of a transaction also requires the previous revision.
     fn check_readable(&self, upto: Revision) -> Result<(), KeyspaceError> {
         let oldest = if upto == Revision::end_of(upto.main) { upto.main } else { upto.main - 1 };
         self.view().revision_to_read(upto.main).and(self.view().revision_to_read(oldest)).map(drop)
     }
 
-    /// The next keys of a range. The piece ends with the key that brings what was read to so many bytes.
+    /// Reads the next keys of a range, stopping once at least `bytes` have been read.
     pub fn next_piece(&self, cursor: &mut RangeCursor, bytes: usize) -> Result<Vec<KeyValue>, KeyspaceError> {
         let (mut piece, mut size, mut read, keys_only) = (Vec::new(), 0, self.values.reader(), cursor.keys_only);
         if bytes > 0 && !cursor.is_done() {
@@ -147,7 +148,7 @@ impl<V: ReadValues> ReadView<V> {
                     None => fetched(mark.at, read(mark.at)),
                 };
                 size += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
-                // A fetched key shares its memory with the value, and would keep it.
+                // A fetched key shares its allocation with the value and would keep it alive.
                 piece.push(if keys_only { mark.without_value(key, kv.lease) } else { kv });
                 size < bytes
             })?;
@@ -155,8 +156,8 @@ impl<V: ReadValues> ReadView<V> {
         Ok(piece)
     }
 
-    /// Passes the next batch of keys to `measure`, in any order: each without its value, and that value's length in the answer.
-    /// Call it again until the cursor is done. Only values whose length the index does not know are read.
+    /// Passes the next batch of keys to `measure` in arbitrary order, each without its value but with the value's length in the
+    /// response. Repeat until the cursor is done. Values are read only if the index lacks their length.
     pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue, usize)) -> Result<(), KeyspaceError> {
         let (mut wanted, mut read, keys_only) = (Vec::new(), self.values.reader(), cursor.keys_only);
         let mut keys = 0;
@@ -185,7 +186,7 @@ impl<V: ReadValues> ReadView<V> {
         Ok(())
     }
 
-    /// Moves the cursor past its next keys. `take` gets each, and says whether it wants another.
+    /// Advances the cursor, calling `visit` on each key until it returns false.
     fn advance<'a>(
         &'a self,
         cursor: &mut RangeCursor,
@@ -211,7 +212,7 @@ impl<V: ReadValues> ReadView<V> {
                 return Ok(());
             }
         }
-        assert!(cursor.is_done(), "{} keys that were counted at revision {} are missing", cursor.left, upto.main);
+        assert!(cursor.is_done(), "{} keys counted at revision {} are missing", cursor.left, upto.main);
         Ok(())
     }
 }

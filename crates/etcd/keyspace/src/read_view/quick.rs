@@ -1,18 +1,19 @@
-//! Tells reads apart by their cost. Quick ones run on a connection's thread. Scans look at a whole span first. All others, such as pages, lie between.
+//! Classifies reads by cost. Quick reads run on the connection's thread. Scans must visit an entire range first. Others, such as
+//! paginated reads, fall in between.
 
 use super::ReadView;
 use crate::{AnswerOrError, KeyChange, KeyRange, KeyValue, Op, Query, RangeRequest, ReadValues, Revision};
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-/// A quick read fetches at most so many values, looks at so many keys, and counts in so many leaves of the index.
+/// Limits of a quick read: values fetched, keys visited, and index leaves visited for counting.
 const QUICK_VALUES: usize = 64;
 const QUICK_KEYS: usize = 512;
 const QUICK_LEAVES: usize = 64;
-/// It fetches no further value once it has so many bytes. So one key is always quick.
+/// Bytes after which a quick read fetches no further values. A single key is therefore always quick.
 const QUICK_BYTES: u64 = 256 << 10;
 
-/// Fetches values until it has [`QUICK_BYTES`]. After that it returns empty ones, and the answer must be discarded.
+/// Fetches values up to [`QUICK_BYTES`]. After that it returns empty ones, and the result must be discarded.
 struct LimitedValues<'a, V> {
     values: &'a V,
     bytes: Cell<u64>,
@@ -20,7 +21,7 @@ struct LimitedValues<'a, V> {
 }
 
 impl Query {
-    /// Whether it has to look at all keys of a span before it can answer with the first: it sorts, filters or compares them.
+    /// Whether the query sorts, filters or compares a range, and so must visit all its keys before returning any.
     pub fn is_scan(&self) -> bool {
         let scans = |range: &RangeRequest| !range.range_end.is_empty() && !range.count_only && !range.is_in_key_order();
         match self.asked() {
@@ -35,7 +36,7 @@ impl Query {
 }
 
 impl<V: ReadValues> ReadView<V> {
-    /// Answers a query if that is cheap enough for a connection's thread.
+    /// Serves the query if it is cheap enough for the connection's thread.
     pub fn read_quickly(&self, query: &Query) -> Option<AnswerOrError> {
         if !self.looks_at_few_keys(query) {
             return None;
@@ -45,7 +46,7 @@ impl<V: ReadValues> ReadView<V> {
         (!values.is_over_limit.get()).then_some(answer)
     }
 
-    /// Whether the index says that a query is cheap. The check is cheap, too. The index does not know the sizes of values.
+    /// A cheap cost estimate from the index alone, ignoring value sizes.
     fn looks_at_few_keys(&self, query: &Query) -> bool {
         match query.asked() {
             Query::Range(request) => self.is_short_range(request),
@@ -59,14 +60,13 @@ impl<V: ReadValues> ReadView<V> {
         }
     }
 
-    /// The same for a range.
     fn is_short_range(&self, request: &RangeRequest) -> bool {
         let range @ KeyRange::Span(..) = KeyRange::new(&request.key, &request.range_end) else { return true };
         let Ok(at) = self.view().revision_to_read(request.revision) else { return true };
         let Some(count) = self.index.count_within(range, at, QUICK_LEAVES) else { return false };
         let (count, enough) = (count as usize, request.keys_to_find());
         let finds_them = || {
-            // Deleted keys are looked at, too, until they are compacted away.
+            // Deleted keys are also visited until they are compacted.
             let mut keys = self.index.range(range);
             let found = keys.by_ref().take(QUICK_KEYS).filter(|(_, history)| history.get(at).is_some()).take(enough).count();
             found == enough || keys.next().is_none()

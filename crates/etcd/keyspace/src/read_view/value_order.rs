@@ -1,11 +1,12 @@
-//! Sorts a range by value without holding all its values. It is a merge sort. Its runs hold only places: indexes into the list of keys.
+//! Sorts a range by value without holding all values in memory, using a merge sort whose runs store only indexes into the key
+//! list.
 
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use core::cmp::Reverse;
 
-/// About so many bytes of values are sorted in memory at a time. The merge then holds one value of each such run.
+/// Approximate value bytes per in-memory run. The merge holds one value per run.
 pub(super) const RUN_BYTES: usize = 8 << 20;
 
 /// A value, ordered in the direction of the sort.
@@ -15,7 +16,7 @@ enum ValueSortKey {
     Descending(Reverse<Bytes>),
 }
 
-/// The places `0..count` in the order of their values. Equal values keep their order. Each value is fetched at most twice.
+/// Returns the indexes `0..count`, stably sorted by value. Each value is fetched at most twice.
 pub(super) fn sorted_by_value(
     count: usize,
     value: &dyn Fn(usize) -> Bytes,

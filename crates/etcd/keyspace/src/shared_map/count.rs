@@ -1,28 +1,28 @@
 //! Counts the entries of a range without visiting each of them.
 //!
-//! Of each subtree is known how many of its entries count, and since which revision it is so many. A count as of an earlier revision looks
-//! into that subtree; so does one whose range ends in it.
+//! Each subtree stores its live count and the revision since which that count is valid. Counting descends into a subtree only for
+//! an earlier revision, or if a range boundary falls inside it.
 
 use super::{Node, SharedMap, child_for};
 use core::ops::AddAssign;
 
-/// The count for a group of entries.
+/// The live count of a group of entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LiveCount {
-    /// How many count now.
+    /// The current number of live entries.
     pub alive: i64,
-    /// That has not changed after this revision.
+    /// The revision since which the count is unchanged.
     pub since: i64,
 }
 
-/// A value of a [`SharedMap`]. Unless it says otherwise it never counts.
+/// A value in a [`SharedMap`]. By default it is never counted as live.
 pub trait Counted: Clone {
-    /// Whether it counts now, and since when.
+    /// Whether the value is live, and since which revision.
     fn count(&self) -> LiveCount {
         LiveCount::default()
     }
 
-    /// Whether it counted as of a revision.
+    /// Whether the value was live at a revision.
     fn counts_at(&self, _revision: i64) -> bool {
         false
     }
@@ -36,12 +36,13 @@ impl AddAssign for LiveCount {
 }
 
 impl<K: Ord, V: Counted> SharedMap<K, V> {
-    /// How many entries count now.
+    /// The current number of live entries.
     pub fn alive(&self) -> i64 {
         self.0.as_ref().map_or(0, |root| root.sum().alive)
     }
 
-    /// How many entries from `first` to before `end` counted as of revision `at`. `None` if more than `leaves` leaves would have to be looked at.
+    /// The number of entries in `start..end` that were live at revision `at`. `None` if that requires visiting more than
+    /// `leaf_budget` leaves.
     pub fn count(&self, first: &K, end: Option<&K>, at: i64, mut leaves: usize) -> Option<i64> {
         match &self.0 {
             Some(root) if end.is_none_or(|end| first < end) => root.count(Some(first), end, at, &mut leaves),
@@ -60,7 +61,7 @@ impl<K: Ord, V: Counted> Node<K, V> {
         sum
     }
 
-    /// A bound is `None` where the range goes beyond this node.
+    /// A bound is `None` if the range extends beyond this node on that side.
     fn count(&self, first: Option<&K>, end: Option<&K>, at: i64, leaves: &mut usize) -> Option<i64> {
         match self {
             Node::Leaf(entries) => {

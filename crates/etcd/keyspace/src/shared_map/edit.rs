@@ -1,42 +1,42 @@
-//! Edits the map, one leaf at a time. Afterwards nodes that are full are split, and small ones are joined.
+//! Edits the map one leaf at a time, then splits full nodes and merges small ones.
 
 use super::{Child, Counted, FULL, LiveCount, Node, SharedMap, child_for};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// A leaf, to be changed. Its keys must stay in order and before `next`, and one entry may be added, for the key that was asked for.
+/// Mutable access to a leaf. Keys must stay sorted and below `next`. Only an entry for the search key may be added.
 pub struct LeafMut<'a, K, V> {
-    /// Its entries.
+    /// The leaf's entries.
     pub entries: &'a mut Vec<(K, V)>,
-    /// Where the key that was asked for is, or would be.
+    /// The index of the search key, or its insertion point.
     pub at: usize,
-    /// Whether it is there.
+    /// Whether the search key is present.
     pub has_key: bool,
-    /// Where the next leaf begins.
+    /// The next leaf's lower bound.
     pub next: Option<&'a K>,
-    /// The change of the count is added here.
+    /// The caller adds any change of the live count here.
     pub counted: &'a mut LiveCount,
 }
 
 impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
-    /// Lets `change` change the leaf that `key` belongs in.
+    /// Calls `change` on the leaf for `key`.
     pub fn edit<T>(&mut self, key: &K, change: impl FnOnce(LeafMut<'_, K, V>) -> T) -> T {
         let (mut change, mut result) = (Some(change), None);
         self.edit_with(key, &mut |leaf| result = change.take().map(|change| change(leaf)));
-        result.expect("every key belongs in a leaf")
+        result.expect("every key maps to a leaf")
     }
 
-    /// Adds an entry for a key that has none.
+    /// Inserts an entry. Panics if the key is present.
     pub fn insert(&mut self, key: &K, value: V) {
         self.edit(key, |leaf| {
-            assert!(!leaf.has_key, "a key is inserted once");
+            assert!(!leaf.has_key, "duplicate key");
             *leaf.counted += value.count();
             leaf.entries.insert(leaf.at, (key.clone(), value));
         });
     }
 
     fn edit_with(&mut self, key: &K, change: &mut dyn FnMut(LeafMut<'_, K, V>)) {
-        // Most keys of etcd that are written again have few revisions.
+        // Most rewritten etcd keys have few revisions, so start small.
         let root = self.0.get_or_insert_with(|| Arc::new(Node::Leaf(Vec::with_capacity(1))));
         if let Some(right) = Arc::make_mut(root).edit(key, None, &mut LiveCount::default(), change) {
             let left = Child { from: right.from.clone(), count: root.sum(), node: root.clone() };
@@ -54,7 +54,7 @@ impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
 }
 
 impl<K: Ord + Clone, V: Counted> Node<K, V> {
-    /// Returns the upper part of this node, if it had to be split.
+    /// Returns the new right sibling if this node was split.
     fn edit(
         &mut self,
         key: &K,
@@ -64,7 +64,7 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
     ) -> Option<Child<K, V>> {
         let place = match self {
             Node::Leaf(entries) => {
-                // Revisions come in order.
+                // Fast path for appends, since revisions are inserted in order.
                 let is_last = next.is_none() && entries.last().is_none_or(|(last, _)| last < key);
                 let found = if is_last { Err(entries.len()) } else { entries.binary_search_by(|(other, _)| other.cmp(key)) };
                 let (Ok(at) | Err(at)) = found;
@@ -89,7 +89,7 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
                 at + 1
             }
         };
-        // Keys that only grow leave full nodes behind.
+        // On an append, split at the end so that ascending inserts produce full nodes.
         (self.len() >= FULL).then(|| self.split(if next.is_none() && place == FULL - 1 { place } else { FULL / 2 }))
     }
 
@@ -113,7 +113,7 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
     }
 }
 
-/// Takes a child away that has become empty, or joins one that has become small with a neighbour.
+/// Removes an empty child, or merges a small one with a sibling.
 fn join<K: Ord + Clone, V: Counted>(children: &mut Vec<Child<K, V>>, at: usize) {
     if children[at].node.len() == 0 {
         children.remove(at);
@@ -130,6 +130,6 @@ fn join<K: Ord + Clone, V: Counted>(children: &mut Vec<Child<K, V>>, at: usize) 
             more[0].from = from;
             children.append(&mut more);
         }
-        _ => unreachable!("all leaves are at one depth"),
+        _ => unreachable!("all leaves are at the same depth"),
     }
 }

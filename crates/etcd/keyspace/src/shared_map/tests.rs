@@ -2,7 +2,7 @@ use super::*;
 use alloc::collections::BTreeMap;
 use consensus::Chance;
 
-/// A test value that counts from this revision on.
+/// A test value that is live from this revision on.
 #[derive(Clone, Copy, PartialEq, Debug)]
 struct CountedSince(i64);
 
@@ -18,7 +18,7 @@ impl Counted for CountedSince {
 
 type Model = BTreeMap<u64, CountedSince>;
 
-/// Removes up to `most` entries of one leaf, from `key` on.
+/// Removes up to `limit` entries from one leaf, starting at `key`.
 fn remove(map: &mut SharedMap<u64, CountedSince>, model: &mut Model, key: u64, most: usize) {
     map.edit(&key, |leaf| {
         for (key, _) in leaf.entries.drain(leaf.at..leaf.entries.len().min(leaf.at + most)) {
@@ -54,7 +54,7 @@ fn a_map_and_each_of_its_copies_hold_what_a_b_tree_would() {
     let keys = 20_000;
     for step in 0..90_000 {
         let key = chance.below(keys);
-        // It grows and shrinks, several times.
+        // Alternate between growing and shrinking phases.
         if step % 30_000 >= 20_000 || chance.one_in(1, 50) {
             remove(&mut map, &mut model, key, chance.below(8) as usize);
         } else if *model.entry(key).or_insert(CountedSince(step)) == CountedSince(step) {

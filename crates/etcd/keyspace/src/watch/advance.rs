@@ -7,12 +7,12 @@ use crate::{Keyspace, ValueStore};
 use alloc::vec::Vec;
 use consensus::Instant;
 
-/// What is new at once, in bytes, above which watchers catch up page by page: after a snapshot was installed, for instance.
+/// Maximum bytes of new changes delivered at once. Above it, such as after a snapshot install, watchers catch up page by page.
 const NEWS_BYTES_MAX: usize = 16 << 20;
 
 impl WatchDispatcher {
-    /// Looks at what the machine has applied since the last time, tells those whom it concerns, and says how far idle watchers have
-    /// come when that is due. To be called after every turn of the machine, before it sweeps up after a compaction.
+    /// Delivers newly applied changes to matching watchers and sends due progress notifications. Call it after every loop
+    /// iteration, before sweeping.
     pub fn advance<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) {
         self.look(machine);
         self.notify_progress(now);
@@ -28,7 +28,7 @@ impl WatchDispatcher {
             return;
         }
         let want = PageRequest { from: before + 1, upto: newest, budget: NEWS_BYTES_MAX };
-        // A compaction that is not swept up yet took nothing from what is new; but a machine from a snapshot is swept already.
+        // An unswept compaction has removed no new changes, but a keyspace restored from a snapshot is already swept.
         let news = machine.values.page(want).filter(|page| page.through == newest && machine.has_all_since(want.from));
         match news {
             Some(page) => self.tell(machine, SyncState::Synced, page.changes, newest),
@@ -36,7 +36,7 @@ impl WatchDispatcher {
         }
     }
 
-    /// Lets all catch up from `next` on whom what is new might concern.
+    /// Marks every watcher that the new changes might affect as unsynced, to catch up from `next`.
     fn leave_all_behind(&mut self, next: i64) {
         let head = self.head;
         let late = |&(_, watcher): &(u32, &super::Watcher)| watcher.pace == SyncState::Synced && watcher.cursor <= head;

@@ -1,4 +1,4 @@
-//! The keys that a watcher watches, and the index from keys to watchers.
+//! Watch targets, and the index from keys to watchers.
 
 use super::interval::{IntervalTree, RangeEnd};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -9,15 +9,15 @@ use bytes::Bytes;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum WatchTarget {
     One(Bytes),
-    /// From the first key to before the end.
+    /// A half-open range.
     Span(Bytes, RangeEnd),
 }
 
 impl WatchTarget {
-    /// What a request means by `key` and `range_end`; `None`: the range is empty. An empty key is the smallest there is, with or
-    /// without a range (etcd's recvLoop), and an end of one zero byte is none.
+    /// Interprets a request's `key` and `range_end`. Returns `None` for an empty range. An empty key means the smallest key, with
+    /// or without a range (etcd's recvLoop), and an end of `"\0"` means unbounded.
     pub(super) fn new(key: &[u8], range_end: &[u8]) -> Option<WatchTarget> {
-        // Allocations of its own: slices would keep alive the message that brought them.
+        // Copy the keys, since slices would keep the entire request message alive.
         let key = Bytes::copy_from_slice(if key.is_empty() { b"\0" } else { key });
         match range_end {
             b"" => Some(WatchTarget::One(key)),
@@ -27,7 +27,7 @@ impl WatchTarget {
         }
     }
 
-    /// How long its keys are.
+    /// Total length of the start and end keys.
     pub(super) fn bytes(&self) -> usize {
         match self {
             WatchTarget::One(key) | WatchTarget::Span(key, RangeEnd::Never) => key.len(),
@@ -63,13 +63,13 @@ impl WatchIndex {
         }
     }
 
-    /// Removes a watcher that is there.
+    /// Panics if the watcher is not registered.
     pub(super) fn remove(&mut self, interest: &WatchTarget, watcher: u32) {
         self.len -= 1;
         match interest {
             WatchTarget::One(key) => {
-                let watchers = self.keys.get_mut(key).expect("who leaves was there");
-                assert!(watchers.remove(&watcher), "who leaves was there");
+                let watchers = self.keys.get_mut(key).expect("watcher is registered");
+                assert!(watchers.remove(&watcher), "watcher is not registered");
                 if watchers.is_empty() {
                     self.keys.remove(key);
                 }
@@ -78,7 +78,7 @@ impl WatchIndex {
         }
     }
 
-    /// Appends everyone who watches `key`, each once.
+    /// Appends each watcher of `key` once.
     pub(super) fn watchers_of(&self, key: &[u8], found: &mut Vec<u32>) {
         if let Some(watchers) = self.keys.get(key) {
             found.extend(watchers);

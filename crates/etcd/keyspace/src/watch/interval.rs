@@ -1,12 +1,12 @@
-//! An interval tree that finds the ranges that contain a key. It is a balanced search tree (AVL) that knows, for each subtree, where its furthest
-//! range ends, so that whole subtrees are passed over (Cormen et al., Introduction to Algorithms, §14.3).
+//! An interval tree that finds the ranges containing a key. It is an AVL tree augmented with each subtree's maximum range end, so
+//! that entire subtrees can be skipped (Cormen et al., Introduction to Algorithms, §14.3).
 //!
 //! ```text
 //!              [d,m) …z              ordered by start, then end
-//!             ╱       ╲              … the furthest end below and here
+//!             ╱       ╲              …x is the maximum end in the subtree
 //!        [a,c) …f     [k,z) …z
 //!             ╲
-//!            [b,f) …f                who holds "e"? not the left subtree's left, not what starts after "e"
+//!            [b,f) …f                a search for "e" skips subtrees that end by "e" or start after it
 //! ```
 
 use alloc::collections::BTreeSet;
@@ -18,9 +18,8 @@ use core::mem;
 /// The end of a range. An unbounded end sorts last.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum RangeEnd {
-    /// Before this key.
+    /// An exclusive bound.
     Before(Bytes),
-    /// With the last key.
     Never,
 }
 
@@ -33,16 +32,16 @@ impl RangeEnd {
     }
 }
 
-/// No node.
+/// The null node index.
 const NONE: u32 = u32::MAX;
 
 #[derive(Debug)]
 struct Node {
     start: Bytes,
     end: RangeEnd,
-    /// The furthest end in the tree below and including this node.
+    /// The maximum end in this subtree.
     furthest: RangeEnd,
-    /// Who watches exactly this range. Empty only in nodes that are free.
+    /// The watchers of exactly this range. Empty only in free nodes.
     watchers: BTreeSet<u32>,
     left: u32,
     right: u32,
@@ -69,12 +68,12 @@ impl IntervalTree {
         self.root = self.insert_below(self.root, start, end, watcher);
     }
 
-    /// Removes a watcher of the range, who is there.
+    /// Removes a watcher of the range. Panics if it is not registered.
     pub(super) fn remove(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) {
         self.root = self.remove_below(self.root, start, end, watcher);
     }
 
-    /// Appends everyone who watches a range that holds `key`.
+    /// Appends the watchers of all ranges that contain `key`.
     pub(super) fn stab(&self, key: &[u8], found: &mut Vec<u32>) {
         self.stab_below(self.root, key, found);
     }
@@ -119,10 +118,10 @@ impl IntervalTree {
     }
 
     fn remove_below(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
-        assert!(at != NONE, "who leaves was there");
+        assert!(at != NONE, "range is not in the tree");
         match self.order(at, start, end) {
             Ordering::Equal => {
-                assert!(self.node_mut(at).watchers.remove(&watcher), "who leaves was there");
+                assert!(self.node_mut(at).watchers.remove(&watcher), "watcher is not registered");
                 if !self.node(at).watchers.is_empty() {
                     return at;
                 }
@@ -140,17 +139,17 @@ impl IntervalTree {
         self.balance(at)
     }
 
-    /// How a range stands to the node's.
+    /// Compares a range with the node's range.
     fn order(&self, at: u32, start: &Bytes, end: &RangeEnd) -> Ordering {
         let node = self.node(at);
         start.cmp(&node.start).then_with(|| end.cmp(&node.end))
     }
 
-    /// Takes a node out; returns what stands in its place.
+    /// Removes a node and returns the new root of its subtree.
     fn drop_node(&mut self, at: u32) -> u32 {
         let (left, right) = (self.node(at).left, self.node(at).right);
         self.free.push(at);
-        // The key that the range held may be a large one.
+        // Free the keys, which may be large.
         let node = self.node_mut(at);
         (node.start, node.end, node.furthest) = (Bytes::new(), RangeEnd::Never, RangeEnd::Never);
         if right == NONE {
@@ -162,7 +161,7 @@ impl IntervalTree {
         self.balance(next)
     }
 
-    /// Takes the first node out of a subtree: what is left of the subtree, and that node.
+    /// Detaches a subtree's minimum node. Returns the new subtree root and that node.
     fn take_first(&mut self, at: u32) -> (u32, u32) {
         let (left, right) = (self.node(at).left, self.node(at).right);
         if left == NONE {
@@ -173,7 +172,7 @@ impl IntervalTree {
         (self.balance(at), first)
     }
 
-    /// Restores height, furthest end and balance of a node whose children are right.
+    /// Restores the height, maximum end and balance of a node whose subtrees are valid.
     fn balance(&mut self, at: u32) -> u32 {
         let (left, right) = (self.node(at).left, self.node(at).right);
         if self.height(left) > self.height(right) + 1 {
@@ -217,7 +216,7 @@ impl IntervalTree {
         let height = 1 + self.height(node.left).max(self.height(node.right));
         let children = [node.left, node.right].into_iter().filter(|&child| child != NONE);
         let furthest =
-            children.map(|child| &self.node(child).furthest).chain([&node.end]).max().expect("at least its own").clone();
+            children.map(|child| &self.node(child).furthest).chain([&node.end]).max().expect("includes the node's own end").clone();
         let node = self.node_mut(at);
         (node.height, node.furthest) = (height, furthest);
     }
@@ -242,7 +241,7 @@ impl IntervalTree {
             return at;
         }
         self.nodes.push(node);
-        u32::try_from(self.nodes.len() - 1).expect("fewer watchers than there is memory for")
+        u32::try_from(self.nodes.len() - 1).expect("node count fits in u32")
     }
 
     fn node(&self, at: u32) -> &Node {
@@ -261,7 +260,7 @@ mod tests {
     use consensus::Chance;
 
     impl IntervalTree {
-        /// Checks order, balance and the furthest ends; returns the height.
+        /// Checks order, balance and maximum ends. Returns the height.
         fn check(&self, at: u32) -> u8 {
             if at == NONE {
                 return 0;
@@ -330,7 +329,7 @@ mod tests {
             let start = Bytes::copy_from_slice(&watcher.to_be_bytes());
             intervals.insert(&start, &RangeEnd::Before(Bytes::copy_from_slice(&(watcher + 1).to_be_bytes())), watcher);
         }
-        assert!(intervals.check(intervals.root) <= 19, "1.44 log2 of the number");
+        assert!(intervals.check(intervals.root) <= 19, "height exceeds 1.44 log2(n)");
         let mut found = Vec::new();
         intervals.stab(&7777_u32.to_be_bytes(), &mut found);
         assert_eq!(found, [7777]);

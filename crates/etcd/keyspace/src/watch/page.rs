@@ -1,4 +1,4 @@
-//! Pages of the history, from which watchers that are behind replay the past.
+//! Pages of history, from which unsynced watchers catch up.
 //!
 //! ```text
 //!   revisions   … 41  42  43 ┊ 44  45  46 ┊ 47  48 …
@@ -6,9 +6,9 @@
 //!                            from       through       whole revisions only
 //! ```
 //!
-//! A page that lies in memory is had at once ([`ValueStore::page`]). One that does not is read beside the machine, by a thread that holds a reader of its
-//! own, and handed in when it is there. History does not change, so a page cannot be out of date; but a compaction may have taken parts of it away
-//! before it was read. So the caller checks the compaction revision *after* the page has arrived: a page that begins at or after it is complete.
+//! A page in memory is available immediately ([`ValueStore::page`]). Otherwise a background thread loads it with its own reader.
+//! History is immutable, so a page cannot be stale, but a compaction may have removed parts of it before the read. The caller
+//! therefore checks the compaction revision *after* the page arrives: a page that starts at or after it is complete.
 
 use crate::{KeyChange, Revision, ValueStore};
 use alloc::vec::Vec;
@@ -17,36 +17,36 @@ use core::convert::Infallible;
 /// A request for a page.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PageRequest {
-    /// The first revision that is wanted.
+    /// The first revision to read.
     pub from: i64,
-    /// The last one: the newest when this was asked.
+    /// The last revision to read: the head at the time of the request.
     pub upto: i64,
-    /// About how many bytes of changes the page may hold ([`KeyChange::bytes`]). A first revision that is larger comes all the same.
+    /// Approximate maximum page size ([`KeyChange::bytes`]). The first revision is included even if it is larger.
     pub budget: usize,
 }
 
-/// Consecutive revisions, each of them whole.
+/// A run of consecutive, complete revisions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Page {
-    /// The first revision that it covers.
+    /// The first revision covered.
     pub from: i64,
-    /// The last one, never below `from`. What lies between and is not in `changes` was compacted away.
+    /// The last revision covered, at least `from`. Covered revisions missing from `changes` were compacted.
     pub through: i64,
-    /// What happened, in order.
+    /// The changes in revision order.
     pub changes: Vec<(Revision, KeyChange)>,
 }
 
 impl Page {
-    /// Fills a page from changes that come in order, the first of them at or after `want.from`. Ends before the first revision that
-    /// would go over the budget, and with `want.upto` in any case; `changes` is not read further than that.
+    /// Builds a page from ordered changes that start at or after `request.from`. Stops reading at the first revision that would
+    /// exceed the budget, or after `request.upto`.
     ///
-    /// Where `changes` end, history is taken to end: a caller that has only a part of the requested range must first lower `want.upto` to the end of
-    /// that part.
+    /// The end of `changes` is treated as the end of history. A caller that has only part of the requested range must lower
+    /// `request.upto` accordingly.
     pub fn gather<E>(want: PageRequest, changes: impl Iterator<Item = Result<(Revision, KeyChange), E>>) -> Result<Page, E> {
-        assert!(want.from <= want.upto, "a page holds at least one revision: {want:?}");
+        assert!(want.from <= want.upto, "page request covers no revision: {want:?}");
         let mut page = Page { from: want.from, through: want.upto, changes: Vec::new() };
         let mut bytes = 0_usize;
-        // Where the last revision begins, which goes again if it turns out to be too much.
+        // Start index of the last revision, which is dropped if it exceeds the budget.
         let mut begins = 0;
         for change in changes {
             let (at, change) = change?;
@@ -68,7 +68,7 @@ impl Page {
         Ok(page)
     }
 
-    /// The page that is wanted, from a store that has all of it at hand.
+    /// Reads a page from a store that has the entire range in memory.
     pub(crate) fn scan<V: ValueStore + ?Sized>(values: &V, want: PageRequest) -> Page {
         let changes = values.scan(Revision::new(want.from, 0)).map(Ok::<_, Infallible>);
         match Page::gather(want, changes) {
@@ -84,7 +84,7 @@ mod tests {
     use crate::MemoryValues;
     use bytes::Bytes;
 
-    /// Each revision with so many deletions of one-byte keys.
+    /// Builds a store from `(revision, count)` pairs, with `count` deletions of a one-byte key per revision.
     fn values(revisions: &[(i64, i64)]) -> MemoryValues {
         let mut values = MemoryValues::default();
         for &(main, count) in revisions {
@@ -107,8 +107,8 @@ mod tests {
         let values = values(&[(2, 1), (3, 3), (4, 1), (7, 2), (8, 1)]);
         assert_eq!(page(&values, 2, 8, 100), (8, [2, 3, 3, 3, 4, 7, 7, 8].into()));
         assert_eq!(page(&values, 2, 8, 4), (3, [2, 3, 3, 3].into()));
-        assert_eq!(page(&values, 2, 8, 3), (2, [2].into()), "revision 3 does not fit whole");
-        assert_eq!(page(&values, 4, 8, 2), (6, [4].into()), "5 and 6 are gone, which takes no room");
+        assert_eq!(page(&values, 2, 8, 3), (2, [2].into()), "revision 3 does not fit entirely");
+        assert_eq!(page(&values, 4, 8, 2), (6, [4].into()), "compacted revisions 5 and 6 use no budget");
         assert_eq!(page(&values, 5, 6, 2), (6, [].into()));
     }
 

@@ -1,9 +1,9 @@
-//! Progress notifications: they report the current revision to a watcher without events.
+//! Progress notifications, which report the current revision to idle watchers.
 //!
 //! ```text
 //!   stream opened ──── interval ────▶ tick ──── interval ────▶ tick …
 //!                         │                        │
-//!                      no event: notified       event: not this time
+//!                      no event: notify         event: skip
 //! ```
 
 use super::WatchDispatcher;
@@ -14,8 +14,8 @@ use alloc::vec::Vec;
 use consensus::Instant;
 
 impl WatchDispatcher {
-    /// A client asks how far all watchers of its stream have come. Answered only if all are synced and there is room; else it may
-    /// ask again, as with etcd (watchableStore's progressAll). A stream without watchers is not answered either.
+    /// Handles a client's progress request. Responds only if the stream has watchers, all are synced, and the buffer is not full.
+    /// Otherwise the client may retry, as with etcd (watchableStore's progressAll).
     pub fn request_progress(&mut self, id: StreamId) {
         let Some(stream) = self.streams.get(&id) else { return };
         let waits = |slot: &u32| self.watchers[*slot].start > self.head;
@@ -32,7 +32,7 @@ impl WatchDispatcher {
         {
             self.ticks.pop_first();
             let full = self.is_full(id);
-            let stream = self.streams.get_mut(&id).expect("a stream that is gone is never due");
+            let stream = self.streams.get_mut(&id).expect("closed streams have no timer");
             let next = stream.tick_after(now);
             stream.next_tick = Some(next);
             let slots: Vec<u32> = stream.watchers.values().copied().collect();
@@ -51,9 +51,9 @@ impl WatchDispatcher {
         }
     }
 
-    /// A watcher of this stream wants to be notified.
+    /// Registers a watcher for progress notifications, starting the stream's timer if needed.
     pub(super) fn notify_from_now_on(&mut self, now: Instant, id: StreamId) {
-        let stream = self.streams.get_mut(&id).expect("it has a watcher");
+        let stream = self.streams.get_mut(&id).expect("stream outlives its watchers");
         stream.notified += 1;
         if stream.next_tick.is_none() {
             let next = stream.tick_after(now);
@@ -62,9 +62,9 @@ impl WatchDispatcher {
         }
     }
 
-    /// One that did is gone.
+    /// Unregisters a watcher, stopping the stream's timer if it was the last.
     pub(super) fn notify_no_more(&mut self, id: StreamId) {
-        let stream = self.streams.get_mut(&id).expect("its watchers end first");
+        let stream = self.streams.get_mut(&id).expect("stream outlives its watchers");
         stream.notified -= 1;
         if stream.notified == 0
             && let Some(tick) = stream.next_tick.take()

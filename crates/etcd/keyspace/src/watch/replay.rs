@@ -1,8 +1,8 @@
-//! Replaying the past for watchers that are behind.
+//! Replays history for unsynced watchers.
 //!
-//! Streams take turns: for the one whose turn it is a page is read from the lowest cursor on that any of its watchers has, and the
-//! page serves the watchers of all streams whose cursors lie in it. So a stream with ten thousand watchers that are behind gets no
-//! more of the disk than one with one, and ten thousand that are behind together cost one reading.
+//! Streams are served round-robin. Each reads one page from the lowest cursor among its watchers, and that page serves the
+//! watchers of any stream whose cursors fall within it. A stream with 10,000 unsynced watchers therefore gets no more disk
+//! bandwidth than a stream with one, and 10,000 watchers at the same position share one read.
 
 use super::WatchDispatcher;
 use super::page::{Page, PageRequest};
@@ -12,15 +12,15 @@ use super::watcher::SyncState;
 use crate::{Keyspace, ValueStore};
 use alloc::vec::Vec;
 
-/// So many pages that are at hand are gone through in one turn of the machine.
+/// Maximum number of in-memory pages replayed per loop iteration.
 const PAGES_PER_TURN: usize = 4;
-/// For so many watchers of a stream is the history read at a time. Those who share a stream share its room, so more would only move
-/// to and fro.
+/// Maximum number of concurrently replaying watchers per stream. They share the stream's buffer, so more would only thrash
+/// between states.
 const REPLAYING_PER_STREAM: usize = 256;
 
 impl WatchDispatcher {
-    /// Goes on with the past, a few pages, as far as they are in memory. Returns the page that has to be read, if it comes to one:
-    /// it is to be handed to [`WatchDispatcher::supply`], and until then nothing else is asked for.
+    /// Replays a few in-memory pages. Returns a request if a page must be read from disk. No further page is requested until it
+    /// is passed to [`WatchDispatcher::on_page_read`].
     pub fn replay<V: ValueStore>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
         for _ in 0..PAGES_PER_TURN {
             let want = self.next_want(machine)?;
@@ -35,18 +35,18 @@ impl WatchDispatcher {
         None
     }
 
-    /// Takes the page that was asked for.
+    /// Delivers the requested page.
     pub fn supply<V: ValueStore>(&mut self, machine: &Keyspace<V>, page: Page) {
-        assert!(self.asked.take().is_some_and(|want| want.from == page.from && page.through <= want.upto), "as was asked for");
+        assert!(self.asked.take().is_some_and(|want| want.from == page.from && page.through <= want.upto), "page does not match the pending request");
         self.serve(machine, page);
     }
 
-    /// The page that was asked for could not be read. Another will be asked for.
+    /// Clears the pending request after a failed read, so that a new one is issued.
     pub fn unread(&mut self) {
         self.asked = None;
     }
 
-    /// Chooses the next page to read, and the watchers that it is for.
+    /// Selects the next page to read and the watchers to replay.
     fn next_want<V: ValueStore>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
         if self.asked.is_some() {
             return None;
@@ -55,7 +55,7 @@ impl WatchDispatcher {
             let full = self.is_full(id);
             let Some(stream) = self.streams.get_mut(&id) else { continue };
             stream.queued = false;
-            // One that is full gets its turn when its client has taken something.
+            // A full stream is requeued when its client consumes data.
             if full {
                 continue;
             }
@@ -71,7 +71,7 @@ impl WatchDispatcher {
         None
     }
 
-    /// Chooses for which watchers of a stream the history is read: those with the lowest cursors.
+    /// Starts replay for the stream's waiting watchers with the lowest cursors.
     fn choose(&mut self, id: StreamId) {
         let Some(stream) = self.streams.get(&id) else { return };
         let places = REPLAYING_PER_STREAM.saturating_sub(stream.replaying.len());
@@ -81,7 +81,7 @@ impl WatchDispatcher {
         }
     }
 
-    /// Cancels those of a stream's watchers whose next revision was compacted away.
+    /// Cancels the stream's watchers whose next revision was compacted.
     fn cancel_compacted<V: ValueStore>(&mut self, machine: &Keyspace<V>, id: StreamId) {
         while let Some(stream) = self.streams.get(&id)
             && let Some(&(cursor, slot)) = stream.replaying.first()
@@ -91,12 +91,12 @@ impl WatchDispatcher {
         }
     }
 
-    /// Tells those whose cursors lie in a page what it holds, and lets those catch up who are at the head then.
+    /// Delivers a page to the watchers whose cursors fall within it. Those that reach the head become synced.
     fn serve<V: ValueStore>(&mut self, machine: &Keyspace<V>, page: Page) {
         let within = self.cursors.range((page.from, 0)..=(page.through, u32::MAX));
         let mut served: Vec<u32> = within.map(|&(_, slot)| slot).collect();
         served.retain(|&slot| {
-            // A page may have lost what was compacted while it was read.
+            // A compaction during the read may have removed changes from the page.
             if self.watchers[slot].cursor < machine.compacted {
                 self.say_compacted(slot, machine.compacted);
                 return false;
@@ -127,18 +127,17 @@ impl WatchDispatcher {
         self.say(stream, WatchResponse { watch_id, revision: 0, what: WatchPayload::Compacted { compact_revision } });
     }
 
-    /// Notes that a page is for this watcher if its cursor lies in it.
+    /// Indexes the watcher's cursor, so that pages covering it are delivered to the watcher.
     pub(super) fn enter_cursor(&mut self, slot: u32) {
         let (id, place) = (self.watchers[slot].stream, (self.watchers[slot].cursor, slot));
         self.cursors.insert(place);
-        self.streams.get_mut(&id).expect("its watchers end first").replaying.insert(place);
+        self.streams.get_mut(&id).expect("stream outlives its watchers").replaying.insert(place);
         self.queue(id);
     }
 
-    /// Notes that none is.
     pub(super) fn leave_cursor(&mut self, slot: u32) {
         let (id, place) = (self.watchers[slot].stream, (self.watchers[slot].cursor, slot));
         self.cursors.remove(&place);
-        self.streams.get_mut(&id).expect("its watchers end first").replaying.remove(&place);
+        self.streams.get_mut(&id).expect("stream outlives its watchers").replaying.remove(&place);
     }
 }

@@ -5,67 +5,67 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A request to watch, as etcd's WatchCreateRequest has it.
+/// A request to create a watcher, mirroring etcd's WatchCreateRequest.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct CreateWatchRequest {
-    /// The key, or the first of the range. Empty: the smallest key.
+    /// The key, or the start of the range. Empty means the smallest key.
     pub key: Bytes,
     /// The end of the range: see [`crate::KeyRange`].
     pub range_end: Bytes,
-    /// The first revision wanted; 0: what comes from now on.
+    /// The first revision to deliver, or 0 for future changes only.
     pub start_revision: i64,
-    /// The watcher's id; 0: one that is free.
+    /// The watcher's id, or 0 to assign one automatically.
     pub watch_id: i64,
-    /// No puts.
+    /// Filter out put events.
     pub no_put: bool,
-    /// No deletions.
+    /// Filter out delete events.
     pub no_delete: bool,
-    /// With the pairs from before each change.
+    /// Include the previous key-value pair in each event.
     pub prev_kv: bool,
     /// Large responses may be split.
     pub fragment: bool,
-    /// Say now and then how far an idle watcher has come.
+    /// Send periodic progress notifications while idle.
     pub progress_notify: bool,
 }
 
 /// One response to a stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchResponse {
-    /// Whom it is for; -1: none of them, or all.
+    /// The target watcher, or -1 if the response applies to none or all.
     pub watch_id: i64,
-    /// The header's revision. With events: the watcher has been told everything up to here.
+    /// The header revision. In an event response, the watcher has received all events up to it.
     pub revision: i64,
-    /// What it says.
+    /// The response content.
     pub what: WatchPayload,
 }
 
-/// The id of no watcher (clientv3's InvalidWatchID).
+/// clientv3's InvalidWatchID.
 pub(super) const NOBODY: i64 = -1;
 
 /// The content of a watch response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WatchPayload {
-    /// The watcher is there.
+    /// The watcher was created.
     Created,
-    /// It is not: created and cancelled at once, as etcd puts it.
+    /// Creation failed. etcd reports this as both created and canceled.
     Refused(WatchRefusal),
-    /// The client's cancellation is done.
+    /// The watcher was canceled at the client's request.
     Canceled,
-    /// What the watcher wanted next was compacted away, so it is cancelled. etcd's header has revision 0 then.
+    /// The watcher was canceled because its next revision was compacted. The header revision is 0, as in etcd.
     Compacted {
         /// The first revision that can be watched.
         compact_revision: i64,
     },
-    /// Things happened: whole revisions, in order.
+    /// The events of one or more complete revisions.
     Events {
-        /// What.
+        /// The events in revision order.
         events: Vec<Arc<WatchEvent>>,
-        /// Whether the watcher wants the pairs from before.
+        /// Whether the watcher requested previous key-value pairs.
         prev_kv: bool,
         /// Whether the response may be split.
         fragment: bool,
     },
-    /// Nothing that the watcher (or, for -1, any watcher of the stream) has not been told happened up to the header's revision.
+    /// The watcher (or, for -1, every watcher on the stream) has received all events up to the header revision.
     Progress,
 }
 
@@ -74,28 +74,28 @@ pub enum WatchPayload {
 pub enum WatchRefusal {
     /// The end is not after the key.
     EmptyRange,
-    /// It is to begin before all history.
+    /// The start revision is negative.
     NegativeStart,
-    /// The stream has a watcher of that id.
+    /// The stream already has a watcher with that id.
     DuplicateId,
-    /// The keys of all watchers are too long, together.
+    /// The total size of all watchers' keys would exceed the limit.
     TooManyKeys,
-    /// Who asks may not read these keys, or did not say who he is.
+    /// The caller is unauthenticated or lacks read permission.
     Auth(AuthError),
-    /// Nobody has the token that he brought.
+    /// The auth token is invalid.
     InvalidToken,
 }
 
 impl WatchRefusal {
-    /// What etcd says (its cancel_reason; server/mvcc/watcher.go). It does not bound watchers' keys, and says the last of other things; for a start
-    /// below 0 the words are ours.
+    /// etcd's cancel_reason (server/mvcc/watcher.go). etcd does not limit watch keys, so `TooManyKeys` reuses another of its
+    /// errors. The `NegativeStart` text is specific to Quorate.
     pub fn reason(self) -> &'static str {
         match self {
             WatchRefusal::EmptyRange => "mvcc: watcher range is empty",
             WatchRefusal::NegativeStart => "mvcc: watcher start revision is negative",
             WatchRefusal::DuplicateId => "mvcc: duplicate watch ID provided on the WatchStream",
             WatchRefusal::TooManyKeys => "etcdserver: too many requests",
-            // Go's text of a gRPC error, by which clientv3 sees whether to log in again.
+            // Go's format for gRPC errors, which clientv3 matches to decide whether to reauthenticate.
             WatchRefusal::Auth(AuthError::UserEmpty) => "rpc error: code = InvalidArgument desc = etcdserver: user name is empty",
             WatchRefusal::Auth(AuthError::OldRevision) => {
                 "rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old"
@@ -106,22 +106,22 @@ impl WatchRefusal {
     }
 }
 
-/// An event on a key. All watchers that receive it share it.
+/// An event on a key, shared by all watchers that receive it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchEvent {
-    /// When.
+    /// The revision of the change.
     pub revision: Revision,
-    /// What.
+    /// The put or delete.
     pub change: KeyChange,
-    /// The previous key-value, if it can still be read. It is looked up only if a watcher wants it.
+    /// The previous key-value pair, if still readable. Looked up only if a watcher requested it.
     pub prev_kv: Option<KeyValue>,
 }
 
-/// About what a response and an event take beside keys and values.
+/// Approximate overhead in bytes per response and per event.
 const OVERHEAD: usize = 64;
 
 impl WatchEvent {
-    /// About how many bytes it takes on its way to one watcher.
+    /// Approximate size in bytes when sent to one watcher.
     pub fn weight(&self, prev_kv: bool) -> usize {
         let bytes = |kv: &KeyValue| kv.key.len() + kv.value.len();
         let now = match &self.change {
@@ -134,8 +134,8 @@ impl WatchEvent {
 }
 
 impl WatchResponse {
-    /// About how many bytes it takes on its way. The same for its whole life: what is counted when it leaves
-    /// [`crate::WatchDispatcher`] is given back to [`crate::WatchDispatcher::took`].
+    /// Approximate size in bytes. It never changes, so the amount that [`crate::WatchDispatcher`] charges equals the amount later
+    /// passed to [`crate::WatchDispatcher::release`].
     pub fn weight(&self) -> usize {
         match &self.what {
             WatchPayload::Events { events, prev_kv, .. } => {

@@ -11,20 +11,20 @@ pub struct StreamId(pub u64);
 /// The state of a watch stream.
 #[derive(Debug)]
 pub(super) struct Stream {
-    /// By id.
+    /// Watcher slots by watch id.
     pub(super) watchers: BTreeMap<i64, u32>,
-    /// The next id that is tried for a watcher that brings none. etcd counts from 0.
+    /// The next candidate for an automatically assigned id. Starts at 0, as in etcd.
     pub(super) next_id: i64,
-    /// Bytes that the client has not taken yet.
+    /// Bytes that the client has not consumed yet.
     pub(super) held: usize,
-    /// Watchers that are behind, by cursor: those that wait for a read, and those that a read is running for.
+    /// Unsynced watchers by cursor: those waiting for replay, and those being replayed.
     pub(super) waiting: BTreeSet<(i64, u32)>,
     pub(super) replaying: BTreeSet<(i64, u32)>,
-    /// Whether it waits for its turn.
+    /// Whether the stream is in the replay queue.
     pub(super) queued: bool,
-    /// How many of its watchers want progress notifications.
+    /// The number of watchers that requested progress notifications.
     pub(super) notified: usize,
-    /// When they are due, from the stream's beginning on.
+    /// The origin of the progress notification schedule.
     pub(super) opened: Instant,
     pub(super) interval: Duration,
     pub(super) next_tick: Option<Instant>,
@@ -46,7 +46,7 @@ impl Stream {
         }
     }
 
-    /// When the stream's progress notifications are due next: a whole number of intervals after its beginning.
+    /// The next progress notification time, a whole number of intervals after the stream was opened.
     pub(super) fn tick_after(&self, now: Instant) -> Instant {
         let interval = self.interval.as_nanos().max(1);
         let passed = now.since(self.opened).as_nanos() / interval + 1;

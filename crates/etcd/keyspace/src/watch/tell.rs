@@ -1,7 +1,7 @@
-//! Turns changes into responses for the watchers that they match.
+//! Turns changes into responses for the matching watchers.
 //!
-//! A stretch of the history is gone through once. Each change is looked up in an index and lies, shared, with everyone whom it
-//! concerns; between two revisions what lies there is made into responses, for streams that have room.
+//! The changes are scanned once. Each is looked up in the watch index and queued as a shared event on every matching watcher. At
+//! revision boundaries, pending events are flushed as responses to the streams that have capacity.
 
 use super::WatchDispatcher;
 use super::response::{WatchEvent, WatchPayload, WatchResponse};
@@ -12,17 +12,16 @@ use alloc::vec::{IntoIter, Vec};
 use bytes::Bytes;
 use core::iter::Peekable;
 
-/// So many events may lie with watchers before they are made into responses: ten thousand watchers of one key must not multiply a
-/// long stretch of history in memory.
+/// Maximum number of pending events before a flush, so that 10,000 watchers of one key cannot multiply a long history in memory.
 const GATHERED_MAX: usize = 32 << 10;
-/// So much of what was there before may lie with them: little changes may have ended large values.
+/// Maximum bytes of pending previous values. A small change may have replaced a large value.
 const BEFORE_MAX: usize = 1 << 20;
-/// About how many bytes a response holds at most, if one revision is not more.
+/// Approximate maximum response size, unless a single revision is larger.
 const RESPONSE_BYTES: usize = 256 << 10;
 
 impl WatchDispatcher {
-    /// Tells the watchers of this pace what happened: `changes` are all there were up to and including revision `through`. A watcher
-    /// whose stream has no room is left behind, with its cursor at the first revision that it was not told.
+    /// Delivers `changes`, which are complete up to and including revision `through`, to the watchers in `state`. A watcher whose
+    /// stream is full becomes unsynced, with its cursor at the first undelivered revision.
     pub(super) fn tell<V: ValueStore>(
         &mut self,
         machine: &Keyspace<V>,
@@ -69,7 +68,7 @@ impl WatchDispatcher {
         self.say_gathered(through);
     }
 
-    /// Makes what was gathered into responses; it is everything up to `upto`.
+    /// Flushes all pending events, which are complete up to `upto`.
     fn say_gathered(&mut self, upto: i64) {
         let mut touched = core::mem::take(&mut self.touched);
         for slot in touched.drain(..) {
@@ -79,11 +78,11 @@ impl WatchDispatcher {
         self.touched = touched;
     }
 
-    /// Says `events`, which are all for this watcher up to `upto`, in responses of whole revisions.
+    /// Sends a watcher's events, which are complete up to `upto`, split only at revision boundaries.
     fn say_events(&mut self, slot: u32, events: Vec<Arc<WatchEvent>>, upto: i64) {
         let watcher = &mut self.watchers[slot];
         let (stream, watch_id, prev_kv, fragment) = (watcher.stream, watcher.id, watcher.prev_kv, watcher.fragment);
-        // As with etcd, who keeps up has one response for each revision: programs count on it.
+        // As in etcd, a synced watcher gets one response per revision. Clients rely on this.
         let bytes = if watcher.pace == SyncState::Synced { 0 } else { RESPONSE_BYTES };
         let mut rest = events.into_iter().peekable();
         while let Some(first) = rest.peek() {
@@ -92,9 +91,9 @@ impl WatchDispatcher {
                 return self.go(slot, SyncState::Waiting, cursor);
             }
             let piece = piece(&mut rest, prev_kv, bytes);
-            // The header's revision promises that everything up to it was told, so that who resumes after it misses nothing. (etcd
-            // gives the newest there is, with more to come.)
-            let last = piece.last().expect("there is a first").revision.main;
+            // The header revision guarantees that all events up to it were sent, so resuming after it misses nothing. (etcd
+            // reports the latest revision even if more events follow.)
+            let last = piece.last().expect("batch is not empty").revision.main;
             let revision = if rest.peek().is_none() { upto } else { last };
             let what = WatchPayload::Events { events: piece, prev_kv, fragment };
             self.say(stream, WatchResponse { watch_id, revision, what });
@@ -103,7 +102,7 @@ impl WatchDispatcher {
     }
 }
 
-/// The events of the next response: whole revisions, until there are so many bytes.
+/// Takes the events of the next response: complete revisions, until `bytes_max` is reached.
 fn piece(rest: &mut Peekable<IntoIter<Arc<WatchEvent>>>, prev_kv: bool, most: usize) -> Vec<Arc<WatchEvent>> {
     let mut piece: Vec<Arc<WatchEvent>> = Vec::new();
     let mut bytes = 0;
@@ -117,7 +116,7 @@ fn piece(rest: &mut Peekable<IntoIter<Arc<WatchEvent>>>, prev_kv: bool, most: us
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// A key as it was before revision `main`, if that can still be read: what etcd's sendLoop looks up for `prev_kv`.
+    /// The key's state before revision `main`, if still readable. Matches the `prev_kv` lookup in etcd's sendLoop.
     fn before(&self, key: &Bytes, main: i64) -> Option<KeyValue> {
         if main - 1 < self.compacted {
             return None;

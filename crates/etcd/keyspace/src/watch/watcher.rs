@@ -19,27 +19,26 @@ pub(super) struct Watcher {
     pub(super) prev_kv: bool,
     pub(super) fragment: bool,
     pub(super) progress_notify: bool,
-    /// Whether it was told nothing since its stream's last progress notifications were due.
+    /// Whether no events were sent since the stream's last progress tick.
     pub(super) quiet: bool,
-    /// The first revision that its client wants; 0: from now on. It hears of no progress before.
+    /// The requested start revision, or 0 for future changes only. No progress is reported before it.
     pub(super) start: i64,
-    /// The first revision that it may be given: everything before was, or is not wanted. While it is synced the head may be further.
+    /// The first revision eligible for delivery. Earlier ones were delivered or not requested. May lag the head while synced.
     pub(super) cursor: i64,
     pub(super) pace: SyncState,
-    /// What it is about to be told.
+    /// Events awaiting a flush.
     pub(super) gathered: Vec<Arc<WatchEvent>>,
 }
 
-/// Whether a watcher is synced or behind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum SyncState {
-    /// Up to date: it receives new events directly.
+    /// Receives new events directly.
     Synced,
-    /// Behind, and nothing is read for it at the moment.
+    /// Unsynced, waiting for replay.
     Waiting,
-    /// Behind, and the history is read for it.
+    /// Unsynced, being replayed from history.
     Replaying,
-    /// The same, and the page that is at hand is for it, too.
+    /// Replaying, and a recipient of the page being delivered.
     Served,
 }
 
@@ -69,7 +68,6 @@ impl Watcher {
         }
     }
 
-    /// Whether its filters let a change through.
     pub(super) fn lets_through(&self, change: &KeyChange) -> bool {
         match change {
             KeyChange::Put(_) => !self.no_put,
@@ -78,7 +76,7 @@ impl Watcher {
     }
 }
 
-/// All watchers, each in a slot of its own.
+/// A slab of all watchers.
 #[derive(Debug, Default)]
 pub(super) struct WatcherSlots {
     slots: Vec<Option<Watcher>>,
@@ -96,15 +94,15 @@ impl WatcherSlots {
             return slot;
         }
         self.slots.push(Some(watcher));
-        u32::try_from(self.slots.len() - 1).expect("fewer watchers than there is memory for")
+        u32::try_from(self.slots.len() - 1).expect("watcher count fits in u32")
     }
 
     pub(super) fn remove(&mut self, slot: u32) -> Watcher {
         self.free.push(slot);
-        self.slots[slot as usize].take().expect("who leaves was there")
+        self.slots[slot as usize].take().expect("slot is occupied")
     }
 
-    /// The slots that are taken, in order.
+    /// The occupied slots, in order.
     pub(super) fn slots(&self) -> impl Iterator<Item = (u32, &Watcher)> {
         (0..).zip(&self.slots).filter_map(|(slot, watcher)| watcher.as_ref().map(|watcher| (slot, watcher)))
     }
@@ -114,12 +112,12 @@ impl ops::Index<u32> for WatcherSlots {
     type Output = Watcher;
 
     fn index(&self, slot: u32) -> &Watcher {
-        self.slots[slot as usize].as_ref().expect("a slot that is referred to is taken")
+        self.slots[slot as usize].as_ref().expect("slot is occupied")
     }
 }
 
 impl ops::IndexMut<u32> for WatcherSlots {
     fn index_mut(&mut self, slot: u32) -> &mut Watcher {
-        self.slots[slot as usize].as_mut().expect("a slot that is referred to is taken")
+        self.slots[slot as usize].as_mut().expect("slot is occupied")
     }
 }
