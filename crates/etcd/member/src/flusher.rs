@@ -1,17 +1,17 @@
 //! Decides when the state machine's changes are flushed to the data file, and what may be released afterwards.
 //!
 //! ```text
-//!   machine ── waits long, or is much ──▶ Flush ──▶ driver ──▶ on_flushed ──▶ memory may go
-//!                                                                  └──▶ Durable, now and then: the log may be cut
+//!   machine ── age or size limit ──▶ Flush ──▶ driver ──▶ on_flushed ──▶ release memory
+//!                                                             └──▶ periodic Durable: the log may be compacted
 //! ```
 //!
-//! One flush is on its way at a time; what changes meanwhile gathers for the next. A flush is never in a hurry: until it is durable
-//! everything in it is in the log. But memory has a bound. When more waits than `refusing_bytes`, because the disk does not keep up,
-//! clients' writes are refused; with twice as much, because others lead and go on, this member hears nothing from its peers until there
-//! is room again.
+//! At most one flush is in flight, and later changes accumulate for the next. Flushes are not urgent, because the log holds every
+//! change until it is durable in the data file. Memory is bounded, though: above `reject_writes_bytes` of unwritten data, client
+//! writes are rejected. Another leader can keep sending entries, so at twice that amount the member stops reading from its peers
+//! until the backlog shrinks.
 //!
-//! A flush slows the log's syncs on the same disk. All members apply the same entries, so with the same limits they would all flush at
-//! once. With jitter, a quorum of the others can commit meanwhile.
+//! A flush slows WAL fsyncs on the same disk. All members apply the same entries, so with identical limits they would all flush
+//! at once. With jitter, a quorum of the other members can keep committing.
 
 use crate::Options;
 use crate::mutant::Mutant;
@@ -24,26 +24,26 @@ use keyspace::{FlushBatch, Keyspace, ValueStore};
 pub(crate) struct Flusher<Proof> {
     options: Options,
     limits: FlushLimits,
-    /// What the last flush stands for, while it is on its way.
+    /// Position and configuration of the in-flight flush.
     flushing: Option<Snapshot>,
-    /// What the last flush held.
+    /// Position of the most recently started flush.
     flushed: Position,
-    /// When the change that has waited longest came.
+    /// Time of the oldest unflushed change.
     since: Option<Instant>,
-    /// The last applied entry, and when it was first seen here.
+    /// The last applied position, and when the flusher first saw it.
     latest: (Position, Instant),
-    /// What the replica was last told.
+    /// Last index reported to the replica as durable.
     told: u64,
-    /// Bytes flushed since then.
+    /// Bytes flushed since that report.
     bytes: usize,
-    /// What is durable, and the proof if it became so here.
+    /// Last durable position. `latest_proof` is set if this flusher wrote it.
     durable: Position,
     newest: Option<Proof>,
-    /// A peer's snapshot is about to take the place of everything here.
+    /// A peer's snapshot is about to replace the state machine and data file.
     installing: bool,
 }
 
-/// The next flush is due when either of these is reached.
+/// The next flush is due when either limit is reached.
 #[derive(Debug)]
 struct FlushLimits {
     patience: Duration,
@@ -51,7 +51,7 @@ struct FlushLimits {
 }
 
 impl FlushLimits {
-    /// For the flush that follows the one of `flushed`.
+    /// Picks the limits for the flush after the one at `flushed`.
     fn after(flushed: Position, options: &Options) -> FlushLimits {
         let (patience, bytes) = (options.patience, options.flush_bytes);
         let Some(seed) = options.jitter_seed else { return FlushLimits { patience, bytes } };
@@ -64,7 +64,7 @@ impl FlushLimits {
 }
 
 impl<Proof: Copy> Flusher<Proof> {
-    /// For a machine whose file holds everything up to `applied`.
+    /// Creates a flusher for a data file that is durable up to `applied`.
     pub(crate) fn new(applied: Position, options: Options) -> Flusher<Proof> {
         Flusher {
             limits: FlushLimits::after(applied, &options),
@@ -81,7 +81,7 @@ impl<Proof: Copy> Flusher<Proof> {
         }
     }
 
-    /// Whether a flush should start now. `hurry`: a request is waiting for the flush.
+    /// Whether a flush should start now. `has_waiters` is true if a request is waiting for it.
     pub(crate) fn is_due<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>, hurry: bool) -> bool {
         if self.flushing.is_some() || self.installing || machine.is_unfinished() || self.is_settled(machine) {
             return false;
@@ -94,11 +94,11 @@ impl<Proof: Copy> Flusher<Proof> {
         hurry || many || machine.values().waiting_bytes() >= self.limits.bytes || now >= self.deadline()
     }
 
-    /// When [`Flusher::is_due`] will say so, if nothing else happens.
+    /// Returns the time at which [`Flusher::is_due`] becomes true without further changes.
     pub(crate) fn deadline(&self) -> Instant {
         match (self.since, &self.flushing) {
             (Some(since), None) if !self.installing => {
-                // A sweep alone changes nothing that a copy of the file would miss.
+                // A sweep alone needs no idle flush: a copy of the file would not be missing any data.
                 let delay = self.options.idle_flush_delay.filter(|_| self.latest.0 != self.flushed);
                 delay.map_or(Instant::NEVER, |delay| self.latest.1 + delay).min(since + self.limits.patience)
             }
@@ -106,9 +106,9 @@ impl<Proof: Copy> Flusher<Proof> {
         }
     }
 
-    /// What is to be written. `standing` says what the machine stands for.
+    /// Starts a flush and returns the batch to write. `snapshot` describes the state machine's current position.
     pub(crate) fn begin<V: ValueStore>(&mut self, standing: Snapshot, machine: &mut Keyspace<V>) -> FlushBatch {
-        assert!(self.flushing.is_none() && standing.position == machine.applied(), "one flush at a time, of this moment");
+        assert!(self.flushing.is_none() && standing.position == machine.applied(), "a flush must start at the applied position, with none in flight");
         self.since = None;
         self.limits = FlushLimits::after(standing.position, &self.options);
         self.bytes += machine.values().waiting_bytes();
@@ -117,7 +117,7 @@ impl<Proof: Copy> Flusher<Proof> {
         machine.flush()
     }
 
-    /// The flush is durable up to `position`. What the replica is to be told of, if anything.
+    /// Records that the flush is durable up to `position`. Returns the snapshot to report to the replica, if any.
     pub(crate) fn on_flushed<V: ValueStore>(
         &mut self,
         position: Position,
@@ -125,8 +125,8 @@ impl<Proof: Copy> Flusher<Proof> {
         machine: &mut Keyspace<V>,
     ) -> Option<Snapshot> {
         machine.flushed();
-        let standing = self.flushing.take().expect("a flush was on its way");
-        assert_eq!(standing.position, position, "what was flushed is durable");
+        let standing = self.flushing.take().expect("a flush is in flight");
+        assert_eq!(standing.position, position, "the durable position matches the in-flight flush");
         (self.durable, self.newest) = (position, Some(proof));
         if self.options.is_bent(Mutant::CutsAheadOfFlush) {
             return Some(Snapshot { position: machine.applied(), ..standing });
@@ -139,7 +139,7 @@ impl<Proof: Copy> Flusher<Proof> {
         Some(standing)
     }
 
-    /// Up to where a flush goes that is on its way.
+    /// Returns the position of the in-flight flush.
     pub(crate) fn under_way(&self) -> Option<Position> {
         self.flushing.as_ref().map(|standing| standing.position)
     }
@@ -161,12 +161,12 @@ impl<Proof: Copy> Flusher<Proof> {
         *self = Flusher::new(applied, self.options.clone());
     }
 
-    /// Whether everything that the machine holds is durable.
+    /// Whether all of the state machine's changes are durable.
     pub(crate) fn is_settled<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         self.flushing.is_none() && machine.applied() == self.flushed && machine.values().waiting_bytes() == 0
     }
 
-    /// Whether there is room for changes that can wait.
+    /// Whether the write backlog is small enough for background work to add to it.
     pub(crate) fn has_room<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         machine.values().unwritten_bytes() <= self.options.full_bytes
     }
@@ -237,7 +237,7 @@ mod tests {
         put(&mut member.machine, b"key", 1);
         assert!(!member.is_due(NOW));
         assert_eq!(member.flusher.deadline(), NOW + patience);
-        assert!(member.flusher.is_due(NOW, &member.machine, true), "somebody waits for it");
+        assert!(member.flusher.is_due(NOW, &member.machine, true), "a waiter forces a flush");
         put(&mut member.machine, b"key", 1);
         assert!(member.is_due(NOW + patience));
         let flush = member.begin();
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn members_that_apply_the_same_entries_seldom_flush_together() {
-        // Large values reach the limit in bytes first, small ones that in time.
+        // Large values reach the size limit first, small values the time limit.
         for (value_bytes, pause) in [(1_000, Duration::ZERO), (1, Duration::from_millis(20))] {
             let [one, other] = [1 << 32, 2 << 32].map(|seed| {
                 let options = Options { flush_bytes: 100_000, jitter_seed: Some(seed), ..Options::default() };
@@ -276,16 +276,16 @@ mod tests {
         let mut member = Member::new(2);
         put(&mut member.machine, b"key", 1);
         put(&mut member.machine, b"key", 1);
-        assert!(member.is_due(NOW), "so many entries");
+        assert!(member.is_due(NOW), "the entry limit is reached");
         let flush = member.begin();
         put(&mut member.machine, b"key", Options::default().flush_bytes);
-        assert!(!member.is_due(NOW + Options::default().patience), "one at a time");
+        assert!(!member.is_due(NOW + Options::default().patience), "a flush is already in flight");
         assert_eq!(member.flusher.deadline(), Instant::NEVER);
         assert_eq!(member.end(flush), Some(2));
         assert!(member.flusher.newest().is_some());
         assert!(!member.flusher.is_settled(&member.machine) && member.is_due(NOW));
         let flush = member.begin();
-        assert_eq!(member.end(flush), None, "the log was cut an entry ago");
+        assert_eq!(member.end(flush), None, "only one entry since the last log compaction");
         assert!(member.flusher.is_settled(&member.machine));
     }
 

@@ -1,17 +1,17 @@
-//! The housekeeping rules of an etcd member: what it does after each turn of its replica, in which order, and which messages of a
-//! link are accepted. There is no IO and no clock here: a [`HousekeepingExecutor`] carries out the [`HousekeepingEffect`]s.
+//! Housekeeping logic of an etcd member: the work that follows each iteration of the replica's loop, its order, and the filtering
+//! of peer messages. This crate has no IO and no clock: a [`HousekeepingExecutor`] executes the [`HousekeepingEffect`]s.
 //!
 //! ```text
-//!   events ──▶ Replica ──▶ a view is published for readers (Publisher) ──▶ effects, carried out
+//!   events ──▶ Replica ──▶ publish a read view (Publisher) ──▶ execute effects
 //!                 │
-//!                 ▼            Housekeeping::turn
-//!              watches         watchers get the events that were applied
-//!              sweeper         a part of what compactions left is freed, checksums are begun
-//!              flusher         what changed goes to the data file, when it is time
+//!                 ▼            Housekeeping::run_iteration
+//!              watches         deliver applied events to watchers
+//!              sweeper         free some compacted versions, start checksums
+//!              flusher         write changes to the data file when a flush is due
 //! ```
 //!
-//! The order matters. Watchers look before the sweeper frees what they have not seen. Nothing leaves the member that was read from a
-//! data file which cannot be read: each step ends with a look at the machine, and only then its tasks are handed out.
+//! The order matters: watchers must read events before the sweeper frees them. Results of a failed data file read must never
+//! leave the member, so each step checks for read errors before it emits its effects.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -52,14 +52,14 @@ use replica::{Answer, Codec, Replica, RequestToken};
 use sweeper::Sweeper;
 use watchers::Watchers;
 
-/// A state machine that is etcd's keyspace, or has one inside.
+/// A state machine that is or contains an etcd keyspace.
 pub trait HasKeyspace: StateMachine {
     /// The store for the keyspace's values.
     type Values: ValueStore;
 
-    /// The keyspace.
+    /// Returns the keyspace.
     fn keyspace(&self) -> &Keyspace<Self::Values>;
-    /// The keyspace, for housekeeping that changes nothing that is replicated.
+    /// Returns the keyspace for housekeeping, which must not change replicated state.
     fn keyspace_mut(&mut self) -> &mut Keyspace<Self::Values>;
 }
 
@@ -78,17 +78,17 @@ impl<V: ValueStore> HasKeyspace for Keyspace<V> {
 /// A task for the driver.
 #[derive(Debug)]
 pub enum HousekeepingEffect {
-    /// Give a stream the answer to its oldest request that has none; some requests are answered with nothing.
+    /// Respond to the stream's oldest pending request. `None` completes a request that has no response.
     Reply(StreamId, Option<WatchResponse>),
-    /// Tell a stream that something happened.
+    /// Send an unsolicited response, such as events, to a stream.
     Tell(StreamId, WatchResponse),
-    /// Read a page of the history, and bring it to [`Housekeeping::on_page`].
+    /// Read a page of history and pass it to [`Housekeeping::on_page`].
     Read(DataFileId, PageRequest),
-    /// Write this into the data file, and tell [`Housekeeping::on_flushed`].
+    /// Write the batch to the data file, then call [`Housekeeping::on_flushed`].
     Flush(DataFileId, FlushBatch),
-    /// Take a checksum of a view, and bring it to [`Housekeeping::on_hashed`].
+    /// Compute a checksum over a read view and pass it to [`Housekeeping::on_hashed`].
     Hash(DataFileId, HashJob),
-    /// Answer a request.
+    /// Respond to a request.
     Answer(RequestToken, Answer<AnswerOrError>),
 }
 
@@ -96,39 +96,40 @@ pub enum HousekeepingEffect {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct DataFileId(pub u64);
 
-/// Carries out tasks.
+/// Executes housekeeping effects.
 pub trait HousekeepingExecutor<V: ValueStore> {
-    /// Carries out a task, now or soon.
+    /// Executes an effect, possibly asynchronously.
     fn carry_out(&mut self, machine: &Keyspace<V>, task: HousekeepingEffect);
 
-    /// How many steps of work that can wait this turn has room for. `busy`: clients or peers were served since it last had any.
+    /// Returns the maximum number of background steps for this iteration. `busy` is true if clients or peers were served since
+    /// the last call.
     fn budget(&mut self, busy: bool) -> usize;
 
-    /// So many steps were taken.
+    /// Records the number of steps performed.
     fn spent(&mut self, steps: usize);
 
-    /// Whether a caller is still waiting for the answer to this request.
+    /// Whether a caller is still waiting for the response to this request.
     fn is_waited_for(&self, token: RequestToken) -> bool;
 }
 
-/// The machine's data file cannot be read. The member stops: what it would say next may be wrong.
+/// The data file is unreadable. The member must stop, because its responses could be wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct UnreadableDataFile;
 
-/// The member's state outside the replica. `Proof` stands for something that is durable in the data file.
+/// The member's state outside the replica. A `Proof` attests that a flush is durable in the data file.
 #[derive(Debug)]
 pub struct Housekeeping<Proof> {
     watchers: Watchers,
     sweeper: Sweeper,
     flusher: Flusher<Proof>,
-    /// Who waits until everything up to an index is in the data file.
+    /// Requests waiting for the data file to be durable up to an index.
     settling: Vec<(u64, RequestToken)>,
     file: DataFileId,
     options: Options,
 }
 
 impl<Proof: Copy> Housekeeping<Proof> {
-    /// For a machine whose file holds everything up to `applied`.
+    /// Creates the state for a data file that is durable up to `applied`.
     pub fn new(watches: WatchDispatcher, applied: Position, options: Options) -> Housekeeping<Proof> {
         Housekeeping {
             watchers: Watchers::new(watches),
@@ -140,7 +141,8 @@ impl<Proof: Copy> Housekeeping<Proof> {
         }
     }
 
-    /// Does the housekeeping after a turn of the replica, once its effects were carried out. `busy`: a client or peer was served in it.
+    /// Runs housekeeping. Call it after each replica iteration, once the replica's effects are executed. `busy` is true if the
+    /// iteration served a client or peer.
     pub fn turn<M: HasKeyspace, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
@@ -164,13 +166,13 @@ impl<Proof: Copy> Housekeeping<Proof> {
         Ok(())
     }
 
-    /// What was answered from a file that cannot be read must not leave this member.
+    /// Keeps responses based on a failed data file read from leaving this member.
     fn check_readable<V: ValueStore>(&self, machine: &Keyspace<V>) -> Result<(), UnreadableDataFile> {
         let fine = machine.values().is_whole() || self.options.is_bent(mutant::Mutant::TellsWhatCannotBeRead);
         if fine { Ok(()) } else { Err(UnreadableDataFile) }
     }
 
-    /// Hands over what the machine changed, when it is time, and answers who waited for that.
+    /// Starts a flush if one is due, and responds to the waiters whose data is durable.
     fn flush<M: HasKeyspace, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
@@ -194,35 +196,34 @@ impl<Proof: Copy> Housekeeping<Proof> {
         }
     }
 
-    /// When to take the next turn, if nothing else comes first.
+    /// Returns the time by which the next iteration must run.
     pub fn deadline(&self) -> Instant {
         self.watchers.deadline().min(self.sweeper.deadline()).min(self.flusher.deadline())
     }
 
-    /// The watches, to look at.
+    /// Returns the watch dispatcher.
     pub fn watches(&self) -> &WatchDispatcher {
         self.watchers.watches()
     }
 
-    /// A client asks for something on its stream of watches. The next turn answers.
+    /// Queues a watch stream request for the next iteration.
     pub fn on_stream(&mut self, stream: StreamId, request: WatchStreamRequest) {
         self.watchers.on_request(stream, request);
     }
 
-    /// The page of the history that was to be read from a file.
+    /// Completes a [`HousekeepingEffect::Read`].
     pub fn on_page(&mut self, file: DataFileId, page: Page) {
         self.watchers.on_page((file == self.file).then_some(page));
     }
 
-    /// The checksum that was to be taken of a file. The next turn tells it.
+    /// Completes a [`HousekeepingEffect::Hash`]. The next iteration sends the response.
     pub fn on_hashed<V: ValueStore>(&mut self, file: DataFileId, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
         if file == self.file {
             self.sweeper.on_hashed(job, hash, machine);
         }
     }
 
-    /// What was to be written into a file is durable up to `position`. What the replica is to be told with [`replica::Event::Durable`], if
-    /// anything.
+    /// Records that `file` is durable up to `position`. Returns the snapshot, if any, to report with [`replica::Event::Durable`].
     pub fn on_flushed<V: ValueStore>(
         &mut self,
         file: DataFileId,
@@ -240,50 +241,50 @@ impl<Proof: Copy> Housekeeping<Proof> {
         self.flusher.on_flushed(position, proof, machine)
     }
 
-    /// The newest proof of what the data file holds, for the log that is to be cut.
+    /// Returns the proof of the latest durable flush, for log compaction.
     pub fn newest(&self) -> Option<Proof> {
         self.flusher.newest()
     }
 
-    /// A peer's snapshot is about to take the place of machine and file.
+    /// Call this before a peer's snapshot replaces the state machine and data file.
     pub fn on_install(&mut self) {
         self.flusher.on_install();
     }
 
-    /// It has, and holds everything up to `applied`.
+    /// Call this after installing a snapshot that covers the log up to `applied`.
     pub fn on_installed(&mut self, applied: Position) {
         self.file.0 += 1;
         self.flusher.on_installed(applied);
         self.sweeper.begin_anew();
     }
 
-    /// Answers once the data file holds everything up to `index`.
+    /// Responds to `token` once the data file is durable up to `index`.
     pub fn settle(&mut self, index: u64, token: RequestToken) {
         self.settling.push((index, token));
     }
 
-    /// Answers once nothing is left of compactions, in memory and in the data file.
+    /// Responds to `token` once all compacted versions are removed from memory and from the data file.
     pub fn sweep_all(&mut self, token: RequestToken) {
         self.sweeper.sweep_all(token);
     }
 
-    /// Answers with a checksum. False: too many are waited for.
+    /// Queues a checksum request. Returns false if the queue is full.
     pub fn checksum(&mut self, of: ChecksumScope, token: RequestToken) -> bool {
         self.sweeper.checksum(of, token)
     }
 
-    /// Whether clients' writes are to be refused, because the disk does not keep up.
+    /// Whether to reject client writes because the disk is too far behind.
     pub fn refuses_writes<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         self.flusher.refuses_writes(machine)
     }
 
-    /// Whether peers are not to be heard, because the disk does not keep up: what they send would end up in memory.
+    /// Whether to stop reading from peers because the disk is too far behind: their entries would pile up in memory.
     pub fn is_deaf<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         self.flusher.is_deaf(machine)
     }
 }
 
-/// The answer to a request that waited for local work to finish. It carries the position applied at that time.
+/// The response to a request that waited for local work. It carries the applied position at completion.
 fn done(applied: Position) -> Answer<AnswerOrError> {
     Answer::Read(applied, Ok(keyspace::Answer::Done))
 }
@@ -346,8 +347,8 @@ mod tests {
         housekeeping.on_installed(position);
         assert_eq!(flushed(&mut member, &mut housekeeping), vec![DataFileId(1)]);
         housekeeping.on_flushed(DataFileId(0), position, 7, member.machine_mut());
-        assert_eq!(housekeeping.newest(), None, "the log may not be cut for that");
-        assert!(member.machine().values().unwritten_bytes() > 0, "nor may what is on its way to the new file leave memory");
+        assert_eq!(housekeeping.newest(), None, "a stale flush must not allow log compaction");
+        assert!(member.machine().values().unwritten_bytes() > 0, "a stale flush must not release unwritten changes");
         let position = member.machine().applied();
         housekeeping.on_flushed(DataFileId(1), position, 8, member.machine_mut());
         assert_eq!(housekeeping.newest(), Some(8));

@@ -1,7 +1,7 @@
-//! The state of one end of a link to another member. It decides which messages are accepted.
+//! The state of one end of a peer link, which determines the messages to accept.
 //!
-//! After a link was reported as lost nothing may come over it: a dead leader's heartbeat would bind its followers for another election
-//! timeout. What was sent before, and is handed in late, is void.
+//! No message may be delivered after the link is reported lost: a dead leader's heartbeat would keep its followers from voting
+//! for another election timeout. Messages that were sent before the loss and arrive late are dropped.
 
 use consensus::LinkLoss;
 
@@ -16,56 +16,56 @@ pub struct SinglePeerLinkTracker {
 /// The connection state of a link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum LinkState {
-    /// There was none yet.
+    /// Never connected.
     #[default]
     New,
-    /// There is one.
+    /// Connected.
     Up,
-    /// It was lost. The other process may still run.
+    /// Disconnected. The peer process may still be running.
     Lost,
-    /// It was lost, and the other process is gone.
+    /// Disconnected, and the peer process has exited.
     Refused,
 }
 
 impl SinglePeerLinkTracker {
-    /// There is a connection to the other member's process `incarnation`, or 0 if that does not name itself.
+    /// Records a connection to the peer process `incarnation`, which is 0 if the peer does not report one.
     pub fn connect(&mut self, incarnation: u64) {
         (self.state, self.incarnation) = (LinkState::Up, incarnation);
     }
 
-    /// The connection is lost: all that is still on its way over it is void.
+    /// Records the loss of the connection, which invalidates all in-flight messages.
     pub fn lose(&mut self, how: LinkLoss) {
         self.state = if how == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
         self.generation += 1;
     }
 
-    /// Up, lost, refused, or never connected.
+    /// Returns the connection state.
     pub fn state(&self) -> LinkState {
         self.state
     }
 
-    /// Whether there is a connection.
+    /// Whether the link is connected.
     pub fn is_up(&self) -> bool {
         self.state == LinkState::Up
     }
 
-    /// The other process at the last connection. 0 if there was none, or if it does not name itself.
+    /// The peer's incarnation at the last connection, or 0 if it never connected or reported none.
     pub fn incarnation(&self) -> u64 {
         self.incarnation
     }
 
-    /// Grows whenever the link is lost.
+    /// Incremented on every connection loss.
     pub fn generation(&self) -> u64 {
         self.generation
     }
 
-    /// Whether a message counts that was sent over the link in this generation.
+    /// Whether to accept a message that was sent over the link in `generation`.
     pub fn accepts(&self, generation: u64) -> bool {
         generation == self.generation
     }
 
-    /// Whether a message counts that process `incarnation` sent in a request of its own, and that arrived in this generation. It does not if
-    /// that process is gone, or if another one answers for the member now: what a member confirmed may be gone with its disk.
+    /// Whether to accept a message that process `incarnation` sent as a separate request and that arrived in `generation`. It is
+    /// dropped if that process has exited or been replaced, because the entries it acknowledged may have been lost with its disk.
     pub fn accepts_request(&self, generation: u64, incarnation: u64) -> bool {
         let other_process = incarnation != 0 && self.incarnation != 0 && incarnation != self.incarnation;
         !other_process && self.state != LinkState::Refused && self.accepts(generation)
@@ -79,15 +79,15 @@ mod tests {
     #[test]
     fn nothing_counts_that_was_sent_before_the_link_was_lost() {
         let mut link = SinglePeerLinkTracker::default();
-        assert!(link.accepts_request(0, 7), "a request may come before any connection");
+        assert!(link.accepts_request(0, 7), "a request may precede the first connection");
         link.connect(7);
         let before = link.generation();
         assert!(link.accepts(before) && link.accepts_request(before, 7) && !link.accepts_request(before, 6));
         link.lose(LinkLoss::Lost);
         assert!(!link.accepts(before) && !link.accepts_request(before, 7));
-        assert!(link.accepts_request(link.generation(), 7), "its process may live");
+        assert!(link.accepts_request(link.generation(), 7), "the peer process may still be running");
         link.lose(LinkLoss::Refused);
-        assert!(!link.accepts_request(link.generation(), 7), "it does not");
+        assert!(!link.accepts_request(link.generation(), 7), "the peer process has exited");
         link.connect(8);
         assert!(link.is_up() && !link.accepts(before) && link.accepts_request(link.generation(), 8));
     }

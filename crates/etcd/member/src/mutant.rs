@@ -4,26 +4,26 @@ use crate::Options;
 
 /// A deliberate bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "only the simulator makes mistakes"))]
+#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "only the simulator enables mutants"))]
 pub enum Mutant {
-    /// What a compaction made unreadable is freed before watchers have heard of it.
+    /// Compacted versions are freed before they are delivered to watchers.
     SweepBeforeWatches,
-    /// The log may be cut up to what was applied, of which the data file lacks the last.
+    /// The log may be compacted up to the applied position, ahead of the data file.
     CutsAheadOfFlush,
-    /// A flush into a file that a snapshot has replaced counts for the new one.
+    /// A flush to a file that a snapshot has replaced is credited to the new file.
     TakesOldFlush,
     /// Watchers get events that were read from an unreadable data file.
     TellsWhatCannotBeRead,
-    /// Streams that ask for a leader end as soon as none is known.
+    /// Streams that require a leader are closed as soon as no leader is known.
     EndsStreamsAtOnce,
-    /// Clients are answered while readers still have the view from before the turn.
+    /// Responses are sent while readers still see the previous iteration's view.
     AnswersBeforePublishing,
     /// A member serves as soon as it has replayed its log.
     ServesBeforeJoining,
 }
 
 impl Options {
-    /// Whether this mistake is to be made. Never, in a build without the feature `mutants`.
+    /// Whether `mutant` is enabled. Always false without the `mutants` feature.
     pub(crate) fn is_bent(&self, mutant: Mutant) -> bool {
         #[cfg(feature = "mutants")]
         return self.mutant == Some(mutant);

@@ -1,36 +1,36 @@
-//! Settings.
+//! Housekeeping settings.
 
 use crate::mutant::Mutant;
 use core::time::Duration;
 
-/// How many election timeouts a stream that asks for a leader lives without one, as in etcd (v3rpc's monitorLeader): to open it again
-/// costs a client much more than to wait.
+/// Time, in election timeouts, that a require-leader stream survives without a leader, as in etcd (v3rpc's monitorLeader).
+/// Reopening a stream costs the client much more than waiting.
 const LEADERLESS: u32 = 3;
 
 /// Settings of a member's housekeeping.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// So long the first change waits for the data file, at most.
+    /// Maximum time that a change waits to be flushed to the data file.
     pub patience: Duration,
     /// If set, changes are flushed once no entry was applied for this duration.
     pub idle_flush_delay: Option<Duration>,
-    /// As soon as so many bytes wait, they are written. Their pages should fit into half of the data file's cache: redb writes what does
-    /// not fit, reads it back and writes it again. A large value's page may be twice its size.
+    /// Number of pending bytes that triggers a flush. Their pages should fit in half of the data file's cache, or redb spills the
+    /// excess, reads it back and writes it again. A large value's page may be twice its size.
     pub flush_bytes: usize,
-    /// With a seed, each flush draws its own limits: 75 to 100 % of `patience`, and 50 to 150 % of `flush_bytes`.
+    /// If set, each flush uses random limits: 75 to 100% of `flush_delay_max` and 50 to 150% of `flush_bytes`.
     pub jitter_seed: Option<u64>,
-    /// The log may be cut after so many entries …
+    /// Number of entries after which the log may be compacted.
     pub cut_entries: u64,
-    /// … or after so many bytes, whichever comes first.
+    /// Number of flushed bytes after which the log may be compacted, if reached before `compact_log_entries`.
     pub cut_bytes: usize,
-    /// With more bytes than this not yet durable, nothing more is swept up: a compaction of millions of changes is quicker done in memory
-    /// than on the disk, and must not get clients' writes refused.
+    /// Unwritten bytes above which the sweep is throttled. Removing millions of versions is faster in memory than on disk, and
+    /// must not cause client writes to be rejected.
     pub full_bytes: usize,
-    /// With more than this, clients' writes are refused.
+    /// Unwritten bytes above which client writes are rejected.
     pub refusing_bytes: usize,
-    /// So many keys or rows are a step of work that can wait.
+    /// Number of keys or rows per step of background work.
     pub step: usize,
-    /// Whether to put a known bug back.
+    /// A deliberate bug to enable.
     #[cfg(feature = "mutants")]
     pub mutant: Option<Mutant>,
 }
@@ -54,12 +54,12 @@ impl Default for Options {
 }
 
 impl Options {
-    /// How long a stream that asks for a leader, open or new, lives without one.
+    /// Returns how long an open or new require-leader stream survives without a leader.
     pub fn patience_without_leader(&self, election_timeout: Duration) -> Duration {
         if self.is_bent(Mutant::EndsStreamsAtOnce) { Duration::ZERO } else { LEADERLESS * election_timeout }
     }
 
-    /// Whether streams that ask for a leader end, and new ones are refused, after so long without one.
+    /// Whether to close require-leader streams and reject new ones, given the time without a leader.
     pub fn ends_led_streams(&self, leaderless: Duration, election_timeout: Duration) -> bool {
         leaderless >= self.patience_without_leader(election_timeout)
     }

@@ -6,27 +6,27 @@ use consensus::{NodeId, SmallSet};
 #[derive(Debug)]
 pub struct PeerKinds {
     members: SmallSet<NodeId>,
-    /// Those that have said that they are Quorate's; perhaps before this member knew that they are members.
+    /// Peers that have identified as Quorate, possibly before they appeared in the local membership.
     ours: SmallSet<NodeId>,
 }
 
 impl PeerKinds {
-    /// Of these members, none of which has said anything yet.
+    /// Creates a tracker in which no member is known to run Quorate yet.
     pub fn new(members: impl IntoIterator<Item = NodeId>) -> PeerKinds {
         PeerKinds { members: members.into_iter().collect(), ours: SmallSet::new() }
     }
 
-    /// The other members are these from now on.
+    /// Replaces the set of other members.
     pub fn set_members(&mut self, members: impl IntoIterator<Item = NodeId>) {
         self.members = members.into_iter().collect();
     }
 
-    /// Whether all are Quorate's.
+    /// Whether all other members run Quorate.
     pub fn are_all_ours(&self) -> bool {
         self.members.iter().all(|member| self.ours.contains(member))
     }
 
-    /// A link to `peer` stands. Quorate's members name their process, others have 0.
+    /// Records a connection to `peer`. Only Quorate members report a nonzero incarnation.
     pub fn on_connected(&mut self, peer: NodeId, incarnation: u64) {
         if incarnation == 0 {
             self.ours.remove(&peer);
@@ -44,7 +44,7 @@ mod tests {
     fn a_member_counts_as_anothers_until_it_says_that_it_is_one_of_ours() {
         let mut kinds = PeerKinds::new([NodeId(2), NodeId(3)]);
         kinds.on_connected(NodeId(2), 7);
-        assert!(!kinds.are_all_ours(), "3 may be anything");
+        assert!(!kinds.are_all_ours(), "3 has not connected yet");
         kinds.on_connected(NodeId(3), 0);
         assert!(!kinds.are_all_ours());
         kinds.on_connected(NodeId(2), 8);

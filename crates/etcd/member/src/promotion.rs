@@ -1,10 +1,10 @@
 //! Decides when a new member has caught up enough to vote (Raft thesis §4.2.1).
 //!
-//! Replication to it is split into rounds. A round ends when the member has all entries that the leader had at its start. If that took
-//! less than an election timeout, the member's vote will not delay commits for longer.
+//! Replication to the member is split into rounds. A round ends when the member has all entries that the leader had at its start.
+//! If that took less than an election timeout, the member's vote will not delay commits for longer.
 //!
-//! The thesis aborts the change after ten rounds. Here the operator was told already that the member is added, so rounds continue, and the
-//! promotion is reported as overdue.
+//! The thesis aborts the change after ten rounds. Here the addition has already been acknowledged to the operator, so rounds
+//! continue and the promotion is reported as overdue.
 
 use consensus::Instant;
 use core::time::Duration;
@@ -12,7 +12,7 @@ use core::time::Duration;
 /// Time, in election timeouts, after which a promotion is overdue.
 const OVERDUE_TIMEOUTS: u32 = 10;
 
-/// The catch-up of one member.
+/// Catch-up progress of one member.
 #[derive(Debug)]
 pub struct CatchUp {
     election_timeout: Duration,
@@ -29,7 +29,7 @@ struct Round {
 }
 
 impl CatchUp {
-    /// For a member that awaits its promotion from `now` on.
+    /// Starts tracking a member that awaits promotion.
     pub fn new(now: Instant, election_timeout: Duration) -> CatchUp {
         CatchUp { election_timeout, since: now, round: None }
     }
@@ -44,7 +44,7 @@ impl CatchUp {
         self.round.replace(next).is_some_and(|ended| !ended.is_slow)
     }
 
-    /// The member's progress is unknown: it is disconnected, or another member leads.
+    /// Abandons the current round because the member disconnected or leadership changed.
     pub fn interrupt(&mut self) {
         self.round = None;
     }
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn rounds_shrink_while_a_backlog_is_replicated() {
-        let promoted = promoted_at(|ms| 3 * ms).expect("it is faster than the writes");
+        let promoted = promoted_at(|ms| 3 * ms).expect("replication outpaces the writes");
         assert!((49_000..51_000).contains(&promoted), "{promoted}");
     }
 

@@ -1,24 +1,25 @@
-//! Decides when readers get a new view of the keys.
+//! Decides when a new read view is published.
 //!
-//! The rule: the published view is never older than any answer or watch event that this member has sent. So a client that was answered, or told of a change,
-//! finds that in any view that it gets afterwards. A linearizable read takes its view after its read index was confirmed.
+//! Invariant: the published view is never older than any response or watch event that this member has sent, so a client's later
+//! reads reflect everything it has received. A linearizable read takes its view after its read index is confirmed.
 //!
 //! ```text
-//!   begin_turn ── events ── before_answers ── answers, housekeeping ── end of the turn
-//!   withdraw?               publish?                                   publish
+//!   iteration start ── events ── before responses ── responses, housekeeping ── iteration end
+//!   withdraw?                    publish?                                       publish
 //! ```
 //!
-//! The machine copies what it changes while a view shares it. So the view is withdrawn for the turn, unless another thread is likely to want it.
+//! The state machine copies on write while a view shares its data. To avoid that cost, the view is withdrawn during the iteration
+//! unless another thread is likely to need it.
 
 use crate::Options;
 use crate::mutant::Mutant;
 use consensus::Instant;
 use core::time::Duration;
 
-/// After another thread has asked for a view, the view is not withdrawn for this long.
+/// Time for which the view stays published after another thread requests one.
 const STAYS: Duration = Duration::from_millis(100);
 
-/// Decides when a view is withdrawn and published. At the end of a turn one is published in any case.
+/// Decides when a view is withdrawn and published. A view is always published at the end of an iteration.
 #[derive(Debug)]
 pub struct Publisher {
     stays_until: Instant,
@@ -27,12 +28,13 @@ pub struct Publisher {
 }
 
 impl Publisher {
-    /// Nobody has read yet.
+    /// Creates a publisher with no recent readers.
     pub fn new(options: &Options) -> Publisher {
         Publisher { stays_until: Instant::ZERO, stays: false, is_late: options.is_bent(Mutant::AnswersBeforePublishing) }
     }
 
-    /// A turn begins: whether the view is to be withdrawn. `was_wanted`: another thread has asked for one since the last turn began.
+    /// Starts an iteration and returns whether to withdraw the view. `was_requested` is true if another thread requested a view
+    /// since the previous iteration started.
     pub fn withdraws(&mut self, now: Instant, was_wanted: bool) -> bool {
         if was_wanted {
             self.stays_until = now + STAYS;
@@ -41,7 +43,7 @@ impl Publisher {
         !self.stays
     }
 
-    /// The turn's entries are applied, and nobody was told yet: whether a view is to be published now.
+    /// Whether to publish a view between applying the iteration's entries and sending its responses.
     pub fn publishes_before_answers(&self) -> bool {
         self.stays && !self.is_late
     }

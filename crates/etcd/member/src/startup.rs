@@ -12,19 +12,19 @@ use crate::mutant::Mutant;
 use consensus::{NodeId, StateMachine};
 use keyspace::{Keyspace, ValueStore};
 
-/// The phase of a member's startup. It never goes back.
+/// The phase of a member's startup. Phases only advance.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StartupState {
-    /// Applying the committed entries of its own log.
+    /// Applying the committed entries of the local log.
     Replaying,
     /// Waiting for a leader, catching up, or waiting for its promotion.
     Joining,
-    /// It has applied everything that was committed before it started.
+    /// All entries committed before the start are applied.
     Serving,
 }
 
 impl StartupState {
-    /// The name in the status.
+    /// The name shown in status output.
     pub fn name(self) -> &'static str {
         match self {
             StartupState::Replaying => "replaying",
@@ -33,7 +33,7 @@ impl StartupState {
         }
     }
 
-    /// Why the member does not serve clients yet.
+    /// Returns the reason why the member is not serving clients yet.
     pub fn not_ready(self) -> Option<&'static str> {
         match self {
             StartupState::Replaying => Some("this member is starting: it is replaying its log"),
@@ -55,13 +55,13 @@ pub struct Startup {
 }
 
 impl Startup {
-    /// For a member whose log has the commit index `committed`.
+    /// Creates the state for a member whose stored commit index is `committed`.
     pub fn new(me: NodeId, committed: u64, options: &Options) -> Startup {
         let is_announced = options.is_bent(Mutant::ServesBeforeJoining);
         Startup { me, state: StartupState::Replaying, replay_until: committed, is_announced }
     }
 
-    /// This process has applied an announcement that it proposed itself.
+    /// Records that this process has applied its own announcement.
     pub fn on_announced(&mut self) {
         self.is_announced = true;
     }
@@ -71,7 +71,7 @@ impl Startup {
         if self.state == StartupState::Replaying && machine.applied().index >= self.replay_until {
             self.state = StartupState::Joining;
         }
-        // Clients take such a member for a voter, and do not retry a learner's errors.
+        // Clients assume that such a member is a voter, and do not retry learner errors.
         let awaits_promotion = || machine.members().any(|member| member.id == self.me.0 && member.becomes_voter);
         if self.state == StartupState::Joining && self.is_announced && !awaits_promotion() {
             self.state = StartupState::Serving;

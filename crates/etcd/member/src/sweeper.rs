@@ -1,7 +1,7 @@
-//! Background work: frees the data that compactions left behind, and computes checksums.
+//! Background work: frees compacted versions and computes checksums.
 //!
-//! A checksum reads the whole history: it is begun and ended here, and taken of a view on another thread. The sweep changes the index, so it
-//! goes on here, a few steps at a time. Between two turns there is a pause in which clients are served.
+//! A checksum reads the entire history, so it is started and finished here but computed over a read view on another thread. The
+//! sweep modifies the index, so it runs here, a few steps at a time, with pauses for serving clients.
 //!
 //! ```text
 //!   clients   ████░██░░███████░░░██████
@@ -17,47 +17,46 @@ use etcd_wire::buckets::{before_keys, behind_keys};
 use keyspace::{Answer, AnswerOrError, HashInProgress, HashKv, Keyspace, KeyspaceError, Query, ReadValues, ReadView, ValueStore};
 use replica::RequestToken;
 
-/// The pause between two turns.
+/// Pause between two batches of sweep steps.
 const PAUSE: Duration = Duration::from_millis(1);
-/// The pause while a snapshot, a checksum or a slow disk holds the sweep back.
+/// Retry interval while a snapshot, a checksum or a slow disk blocks the sweep.
 const HELD: Duration = Duration::from_millis(50);
-/// So many steps are taken for each flush even while the disk does not keep up: it may not keep up for hours.
+/// Steps allowed per flush even while the disk is behind, which can last for hours.
 const SHARE: usize = 256;
-/// More checksums than this do not wait in a row.
+/// Maximum number of queued checksum requests.
 const CHECKSUMS_MAX: usize = 64;
 
 /// The data that a checksum should cover.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ChecksumScope {
-    /// The history up to a revision, as etcd's HashKV has it; 0: now.
+    /// The history up to a revision (0 for the latest), as in etcd's HashKV.
     History(i64),
-    /// Everything that etcd has in its file, as its Hash has it.
+    /// The entire contents of etcd's backend file, as in etcd's Hash.
     Everything,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Sweeper {
-    /// So many keys or rows are a step.
+    /// Number of keys or rows per step.
     step: usize,
-    /// Until then it is a pause.
     pause: Option<Instant>,
-    /// A client or peer was served since the last turn.
+    /// A client or peer was served since the last batch of steps.
     busy: bool,
-    /// Who waits until nothing is left of compactions.
+    /// Requests waiting for the sweep to finish.
     sweeping: Vec<RequestToken>,
-    /// Who waits until that is durable, too: until there have been so many flushes.
+    /// Requests waiting for a finished sweep to become durable, each with the value of `flushes` that guarantees it.
     swept: Vec<(u64, RequestToken)>,
-    /// How many flushes have become durable.
+    /// Number of completed flushes.
     flushes: u64,
-    /// Steps that may be taken although the disk does not keep up.
+    /// Steps still allowed while the disk is behind.
     share: usize,
-    /// Who waits for a checksum.
+    /// Queued checksum requests.
     checksums: VecDeque<(ChecksumScope, RequestToken)>,
-    /// Whether the first of those is being taken.
+    /// Whether the first queued checksum is being computed.
     is_hashing: bool,
-    /// Checksums that were begun in this turn …
+    /// Jobs started in this iteration.
     begun: Vec<HashJob>,
-    /// … and that were taken.
+    /// Checksum responses ready to be sent.
     taken: Vec<(RequestToken, AnswerOrError)>,
 }
 
@@ -65,14 +64,14 @@ pub(crate) struct Sweeper {
 #[derive(Debug)]
 pub struct HashJob {
     hashing: HashInProgress,
-    /// Who waits for it; `None`: a compaction.
+    /// The waiting request, or `None` for a compaction hash.
     token: Option<RequestToken>,
 }
 
 impl HashJob {
-    /// Takes it. Any view of the machine will do that is no older than the job.
+    /// Computes the checksum. `view` must be at least as recent as the job.
     pub fn run<V: ReadValues>(&mut self, view: &ReadView<V>) -> HashKv {
-        view.hash_step(&mut self.hashing, usize::MAX).expect("there are not so many rows")
+        view.hash_step(&mut self.hashing, usize::MAX).expect("an unbounded step completes the hash")
     }
 }
 
@@ -93,18 +92,18 @@ impl Sweeper {
         room
     }
 
-    /// Another machine took the place of the one before: what was begun there is begun anew.
+    /// Restarts the running checksum after the state machine was replaced.
     pub(crate) fn begin_anew(&mut self) {
         self.is_hashing = false;
     }
 
-    /// When the pause ends.
+    /// Returns the end of the current pause.
     pub(crate) fn deadline(&self) -> Instant {
         self.pause.unwrap_or(Instant::NEVER)
     }
 
-    /// Takes some steps, if there is something to do and it is no pause. `room`: the disk keeps up with what was swept up so far. Nothing is
-    /// answered before [`Sweeper::hand_out`].
+    /// Runs a batch of steps unless idle or paused. `has_capacity` is true if the disk keeps up with the sweep. Responses are
+    /// buffered until [`Sweeper::emit_effects`].
     pub(crate) fn turn<V: ValueStore>(
         &mut self,
         now: Instant,
@@ -129,15 +128,15 @@ impl Sweeper {
         } else if machine.sweep(0) {
             self.pause = Some(now + HELD);
         } else {
-            // One flush may be on its way without it; the one after that holds it.
+            // An in-flight flush may predate the end of the sweep. The next one is sure to include it.
             let needed = self.flushes + 2;
             self.swept.extend(self.sweeping.drain(..).map(|token| (needed, token)));
         }
     }
 
-    /// A checksum was taken of a view of this machine.
+    /// Completes a checksum job of the current state machine.
     pub(crate) fn on_hashed<V: ValueStore>(&mut self, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
-        // It has held the sweep back.
+        // The checksum was blocking the sweep.
         self.pause = None;
         let Some(token) = job.token else { return machine.end_compaction_hash(job.hashing, hash) };
         machine.end_hash(job.hashing);
@@ -146,7 +145,7 @@ impl Sweeper {
         self.taken.push((token, Ok(Answer::HashKv(hash))));
     }
 
-    /// Has checksums taken, and gives those that were to who asked.
+    /// Dispatches new checksum jobs and sends the responses of completed ones.
     pub(crate) fn hand_out<V: ValueStore>(
         &mut self,
         file: DataFileId,
@@ -171,7 +170,7 @@ impl Sweeper {
         !self.swept.is_empty()
     }
 
-    /// Answers those whose compaction is swept up and durable. `settled`: all is that the machine holds.
+    /// Responds to requests whose sweep is durable. `is_clean` is true if all of the state machine's changes are durable.
     pub(crate) fn answer_swept<V: ValueStore>(
         &mut self,
         settled: bool,
@@ -184,7 +183,7 @@ impl Sweeper {
         }
     }
 
-    /// Sweeps a little; false if nothing can be done now.
+    /// Runs one sweep step. Returns false if the sweep is finished or blocked.
     fn step<V: ValueStore>(&mut self, machine: &mut Keyspace<V>, room: bool) -> bool {
         let may = room || self.share > 0;
         let swept = may && !machine.is_sweep_held() && machine.sweep(self.step);
@@ -192,7 +191,7 @@ impl Sweeper {
         swept
     }
 
-    /// That of a compaction, and one at a time of those that were asked for.
+    /// Starts the compaction hash, if any, and the next requested checksum. Requested checksums run one at a time.
     fn begin_checksums<V: ValueStore>(&mut self, machine: &mut Keyspace<V>, driver: &impl HousekeepingExecutor<V>) {
         self.begun.extend(machine.take_compaction_hash().map(|hashing| HashJob { hashing, token: None }));
         while let Some(&(of, token)) = self.checksums.front().filter(|_| !self.is_hashing) {
@@ -215,9 +214,9 @@ impl Sweeper {
     }
 }
 
-/// Begins the checksum of what etcd would have in its file.
+/// Starts a checksum over the equivalent of etcd's backend file.
 fn everything<V: ValueStore>(machine: &mut Keyspace<V>) -> Result<HashInProgress, KeyspaceError> {
-    let Answer::Members(members) = machine.read(Query::Members)? else { unreachable!("an answer of the query's kind") };
+    let Answer::Members(members) = machine.read(Query::Members)? else { unreachable!("the response matches the query") };
     let status = machine.status();
     let before = before_keys(&status.alarms, machine.auth(), status.cluster_version.as_deref());
     let behind = behind_keys(machine.leases(), &members, status.compacted);
@@ -231,10 +230,10 @@ mod tests {
 
     const NOW: Instant = Instant::ZERO;
 
-    /// A turn, with the checksums that it begins.
+    /// Runs one iteration and returns the checksum jobs that it starts.
     fn turn(sweeper: &mut Sweeper, machine: &mut Machine, driver: &mut StepLimitedTestDriver) -> Vec<HashJob> {
         sweeper.turn(NOW, false, true, machine, driver);
-        assert!(driver.tasks.is_empty(), "what was read may be damaged, so nothing is told before it is handed out");
+        assert!(driver.tasks.is_empty(), "effects must wait for the read error check");
         sweeper.hand_out(DataFileId(0), machine, driver);
         let jobs = driver.tasks.extract_if(.., |task| matches!(task, HousekeepingEffect::Hash(..)));
         jobs.filter_map(|task| if let HousekeepingEffect::Hash(_, job) = task { Some(job) } else { None }).collect()
@@ -247,7 +246,7 @@ mod tests {
         hash
     }
 
-    /// With a compaction whose checksum was taken.
+    /// Compacts `machine` and completes the compaction hash.
     fn compacted(machine: &mut Machine) -> Sweeper {
         compact(machine);
         let (mut sweeper, mut driver) =
@@ -314,13 +313,13 @@ mod tests {
             now = now + HELD;
             let mut driver = StepLimitedTestDriver { room: 1_000, ..StepLimitedTestDriver::default() };
             sweeper.turn(now, false, room, &mut machine, &mut driver);
-            assert!(sweeper.deadline() > now && (sweeper.deadline() < Instant::NEVER || !machine.sweep(0)), "it looks again");
+            assert!(sweeper.deadline() > now && (sweeper.deadline() < Instant::NEVER || !machine.sweep(0)), "an unfinished sweep is rescheduled");
             driver.spent
         };
-        assert_eq!(turn(&mut sweeper, false), 0, "nothing before a flush");
+        assert_eq!(turn(&mut sweeper, false), 0, "no credit before a flush");
         sweeper.on_flushed();
-        assert_eq!(turn(&mut sweeper, false), SHARE, "its share after a flush");
-        assert_eq!(turn(&mut sweeper, false), 0, "and no more");
+        assert_eq!(turn(&mut sweeper, false), SHARE, "a flush grants credit");
+        assert_eq!(turn(&mut sweeper, false), 0, "the credit is used up");
         assert!(turn(&mut sweeper, true) > SHARE);
     }
 
@@ -339,7 +338,7 @@ mod tests {
         assert!(driver.spent > 1 && !machine.sweep(0));
         sweeper.on_flushed();
         sweeper.answer_swept(false, &machine, &mut driver);
-        assert!(driver.tasks.is_empty(), "that flush may have begun before");
+        assert!(driver.tasks.is_empty(), "the first flush may predate the sweep");
         sweeper.on_flushed();
         sweeper.answer_swept(false, &machine, &mut driver);
         assert!(matches!(driver.tasks[..], [HousekeepingEffect::Answer(RequestToken(1), _)]));

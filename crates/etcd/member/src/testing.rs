@@ -1,4 +1,4 @@
-//! Test helpers: a state machine whose values are flushed later, and a driver that records its tasks.
+//! Test helpers: a state machine with write-behind values, and a driver that records effects.
 
 use crate::{HousekeepingEffect, HousekeepingExecutor};
 use alloc::vec::Vec;
@@ -10,7 +10,7 @@ use keyspace::{
 };
 use replica::{Codec, DecodedEntry, RequestId, RequestToken, Undecodable};
 
-/// In-memory values that count what a disk would still have to write.
+/// An in-memory value store that tracks unwritten bytes like a disk-backed one.
 #[derive(Default)]
 pub(crate) struct LaggingValues {
     values: MemoryValues,
@@ -91,10 +91,10 @@ pub(crate) fn compact(machine: &mut Machine) {
 
 fn apply(machine: &mut Machine, command: Command) {
     let next = Position::new(1, machine.applied().index + 1);
-    machine.apply(next, command, &mut Vec::new()).expect("it is applied");
+    machine.apply(next, command, &mut Vec::new()).expect("apply command");
 }
 
-/// A test driver that allows a fixed number of steps per turn.
+/// A test driver that allows a fixed number of steps per iteration.
 #[derive(Default)]
 pub(crate) struct StepLimitedTestDriver {
     pub(crate) room: usize,

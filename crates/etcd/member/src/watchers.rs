@@ -1,4 +1,4 @@
-//! All watches of the member, and the requests of their streams.
+//! The member's watches and pending watch stream requests.
 
 use crate::{DataFileId, HousekeepingEffect, HousekeepingExecutor};
 use alloc::vec::Vec;
@@ -9,28 +9,28 @@ use keyspace::{CreateWatchRequest, Keyspace, Page, PageRequest, StreamId, ValueS
 /// A request from a client's watch stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WatchStreamRequest {
-    /// It is opened.
+    /// The stream was opened.
     Open,
-    /// A watch is to begin; answered by one [`HousekeepingEffect::Reply`].
+    /// Create a watch. Yields one [`HousekeepingEffect::Reply`].
     Create(CreateWatchRequest),
-    /// The same for a client, who may not be permitted to read those keys.
+    /// Like `Create`, but first checks that the user may read the keys.
     CreateFor {
-        /// Who; empty: he did not say.
+        /// The user name, or empty if unauthenticated.
         user: Bytes,
-        /// See [`keyspace::Query::By`].
+        /// The auth revision of the caller's token: 0 if unauthenticated, `None` if the user was just looked up by name.
         revision: Option<u64>,
-        /// What.
+        /// The watch to create.
         request: CreateWatchRequest,
     },
-    /// A watch that will not begin; answered likewise, with the reason.
+    /// Reject a create request. Yields one reply with the reason.
     Refuse(WatchRefusal),
-    /// A watch is to end; answered likewise.
+    /// Cancel a watch. Yields one reply.
     Cancel(i64),
-    /// How far are all its watches? Answered likewise.
+    /// Request the progress of all watches on the stream. Yields one reply.
     Progress,
-    /// The client has taken so many bytes.
+    /// The client has consumed this number of bytes.
     Took(usize),
-    /// It is closed.
+    /// The stream was closed.
     Close,
 }
 
@@ -38,9 +38,9 @@ pub enum WatchStreamRequest {
 pub(crate) struct Watchers {
     watches: WatchDispatcher,
     requests: Vec<(StreamId, WatchStreamRequest)>,
-    /// A page that was to be read; `None` inside: from a file that is gone.
+    /// A completed page read. `Some(None)` means that its data file has been replaced.
     page: Option<Option<Page>>,
-    /// What this turn has to say.
+    /// Effects buffered in this iteration.
     told: Vec<HousekeepingEffect>,
     want: Option<PageRequest>,
 }
@@ -66,7 +66,7 @@ impl Watchers {
         self.page = Some(page);
     }
 
-    /// Looks at what was applied, and at what was asked. Nothing is said before [`Watchers::hand_out`].
+    /// Processes newly applied events and queued requests. Responses are buffered until [`Watchers::emit_effects`].
     pub(crate) fn turn<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) {
         self.watches.advance(now, machine);
         match self.page.take() {
@@ -98,7 +98,7 @@ impl Watchers {
             WatchStreamRequest::Cancel(id) => self.watches.cancel(stream, id),
             WatchStreamRequest::Progress => self.watches.request_progress(stream),
         }
-        // These answer at once, with one response, or never.
+        // These requests produce either one immediate response or none.
         let answer = self.watches.responses().next().map(|(_, response)| response);
         self.told.push(HousekeepingEffect::Reply(stream, answer));
     }
