@@ -1,8 +1,8 @@
-//! Reads an etcd database file with all keys: a snapshot, or `member/snap/db` of a stopped member.
+//! Reads an etcd database file, including its keys: a snapshot, or `member/snap/db` of a stopped member.
 //!
 //! ```text
-//!   bbolt's pages │ SHA-256 of them, if it is a snapshot
-//!     └── rows ──▶ frames of our own snapshots ──▶ whatever takes those, and looks at each
+//!   bbolt pages │ SHA-256 of the pages (snapshots only)
+//!     └── rows ──▶ Quorate snapshot frames ──▶ snapshot consumer, which validates each frame
 //! ```
 
 use crate::bolt::{BoltFile, BoltReadError, Bucket, ReadAt, Value};
@@ -14,51 +14,41 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// How long the checksum is.
 const CHECKSUM_BYTES: u64 = 32;
-/// What a file with a checksum has over whole sectors (etcdutl: hasChecksum).
+/// A file has a checksum if its size modulo this value is `CHECKSUM_BYTES` (etcdutl: hasChecksum).
 const SECTOR_BYTES: u64 = 512;
-/// About how much is given at a time.
+/// Target size of a snapshot chunk.
 const PIECE_BYTES: usize = 1 << 20;
 
 /// An error from reading an etcd database file.
 #[derive(Debug, thiserror::Error)]
 pub enum GoFileError {
-    /// It cannot be read.
     #[error("could not read {}: {source}", .path.display())]
     Disk {
-        /// Which file.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
-    /// It is damaged, or no such file.
+    /// The file is corrupt or not in bbolt format.
     #[error("{} {source}", .path.display())]
     Bolt {
-        /// Which file.
         path: PathBuf,
-        /// What is wrong with it.
         source: BoltReadError,
     },
-    /// Something in it has no meaning.
+    /// A row cannot be decoded.
     #[error("{}: {source}", .path.display())]
     Row {
-        /// Which file.
         path: PathBuf,
-        /// What.
         source: UnknownRow,
     },
-    /// Another program's.
-    #[error("{} is a bbolt file, but not etcd's: it has no bucket `{KEYS}`; give a file that `snapshot save` wrote", .0.display())]
+    /// The bbolt file belongs to another application.
+    #[error("{} is a bbolt file but not an etcd database: bucket `{KEYS}` is missing; use a file written by `snapshot save`", .0.display())]
     Foreign(PathBuf),
     /// A copy of a Quorate member's `member/snap/db`.
     #[error("{} is a Quorate member's data file, not a snapshot: only `snapshot restore --skip-hash-check` reads it; use `snapshot save` for backups", .0.display())]
     DataFile(PathBuf),
-    /// It was saved otherwise.
-    #[error("{} is not what was saved: the checksum at its end is of other bytes; copy it again from where it was saved", .0.display())]
+    #[error("{} is corrupt: checksum mismatch; copy the original snapshot again", .0.display())]
     Changed(PathBuf),
-    /// There is nothing to compare it with.
-    #[error("{} has no checksum at its end; a snapshot has one, a copy of a member's `db` does not: for that, add --skip-hash-check", .0.display())]
+    #[error("{} has no snapshot checksum; if it is a copy of a member's `db` file, pass --skip-hash-check", .0.display())]
     Unchecked(PathBuf),
 }
 
@@ -70,13 +60,13 @@ pub struct GoFile<S = File> {
     keys: Bucket,
     /// All buckets except the keys.
     pub contents: BackendStateWithoutKeys,
-    /// Whether the rows without a key count, by which restores raised the revision: all members of the cluster have them, and compare
-    /// checksums.
+    /// Whether to keep the keyless rows that `--bump-revision` writes. They are needed within an existing cluster, because every
+    /// member has them and members compare KV hashes.
     pub(crate) keeps_raises: bool,
 }
 
 impl GoFile {
-    /// Reads all but the keys.
+    /// Opens the file and loads every bucket except the keys.
     pub fn open(path: &Path) -> Result<GoFile, GoFileError> {
         let file = File::open(path).map_err(|source| GoFileError::Disk { path: path.to_owned(), source })?;
         GoFile::read(path, file)
@@ -84,7 +74,7 @@ impl GoFile {
 }
 
 impl<S: ReadAt> GoFile<S> {
-    /// Reads all but the keys of something that errors call `path`.
+    /// Like [`GoFile::open`], but reads from `file`. `path` is used only in errors.
     pub fn read(path: &Path, file: S) -> Result<GoFile<S>, GoFileError> {
         let bolt = |source| GoFileError::Bolt { path: path.to_owned(), source };
         let file = BoltFile::open(file).map_err(bolt)?;
@@ -109,7 +99,8 @@ impl<S: ReadAt> GoFile<S> {
         Ok(GoFile { path: path.to_owned(), file, keys, contents, keeps_raises: true })
     }
 
-    /// All of it as a snapshot of ours. After a piece that could not be made there is none, and `failed` says why.
+    /// Streams the database as chunks of a Quorate snapshot. On an error, the iterator ends early and stores the error in
+    /// `failure`.
     pub fn pieces<'a>(&'a self, failed: &'a mut Option<GoFileError>) -> Result<impl Iterator<Item = Bytes> + 'a, GoFileError> {
         let last = self.file.last(&self.keys).map_err(|source| self.damaged(source))?;
         let newest = match last {
@@ -174,7 +165,8 @@ impl<S: ReadAt> GoFile<S> {
     }
 }
 
-/// What raised the revision, as a write of the empty key: no client can ask for that, and it is a row without a value as in Go's file.
+/// Represents a revision bump as a put of the empty key. Clients cannot request that key, and it encodes to a row with an empty
+/// value, as in Go etcd.
 fn raise(at: Revision, before: &mut Option<KeyValue>) -> KeyChange {
     let first = KeyValue { create_revision: at.main, ..KeyValue::default() };
     let last = before.take().unwrap_or(first);
@@ -183,7 +175,8 @@ fn raise(at: Revision, before: &mut Option<KeyValue>) -> KeyChange {
     KeyChange::Put(kv)
 }
 
-/// The SHA-256 of what comes before the file's own, which has to be the same. `unchecked`: the file may lack it.
+/// Returns the SHA-256 of the file, excluding the trailing checksum. Unless `skip_hash_check` is set, that checksum must be
+/// present and match.
 pub(super) fn checksum(path: &Path, unchecked: bool) -> Result<[u8; 32], GoFileError> {
     let disk = |source| GoFileError::Disk { path: path.to_owned(), source };
     let mut file = File::open(path).map_err(disk)?;
@@ -217,13 +210,14 @@ mod tests {
     use consensus::StateMachine;
     use keyspace::{Answer, Keyspace, MemoryValues, Query};
 
-    /// What etcdutl 3.6.14 leaves of five keys with `--bump-revision=1000000 --mark-compacted`, as far as it matters here.
+    /// Builds the relevant parts of a five-key database restored `times` times by etcdutl 3.6.14 with `--bump-revision=1000000
+    /// --mark-compacted`.
     fn raised(times: i64) -> tempfile::NamedTempFile {
-        let file = tempfile::NamedTempFile::new().expect("a file");
-        let mut writer = Writer::new(file.reopen().expect("a second handle")).expect("a file");
+        let file = tempfile::NamedTempFile::new().expect("create temp file");
+        let mut writer = Writer::new(file.reopen().expect("reopen temp file")).expect("create writer");
         let mut put = |bucket: &str, rows: Vec<(Vec<u8>, Vec<u8>)>| {
-            writer.bucket(bucket.as_bytes()).expect("a bucket");
-            rows.iter().for_each(|(key, value)| writer.put(key, value).expect("a row"));
+            writer.bucket(bucket.as_bytes()).expect("start bucket");
+            rows.iter().for_each(|(key, value)| writer.put(key, value).expect("write row"));
         };
         let revision = |main: i64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
         let text = |key: &str, value: &str| (key.as_bytes().to_vec(), value.as_bytes().to_vec());
@@ -245,25 +239,25 @@ mod tests {
         meta.extend([(b"scheduledCompactRev".to_vec(), revision(6 + times * 1_000_000)), text("storageVersion", "3.6.0")]);
         meta.sort();
         put("meta", meta);
-        writer.finish().expect("a file");
+        writer.finish().expect("finish file");
         file
     }
 
     fn machine(file: &GoFile) -> Keyspace<MemoryValues> {
         let mut failed = None;
-        let machine = Keyspace::restore_into(MemoryValues::default(), &mut file.pieces(&mut failed).expect("keys"));
+        let machine = Keyspace::restore_into(MemoryValues::default(), &mut file.pieces(&mut failed).expect("read keys"));
         assert!(failed.is_none(), "{failed:?}");
-        machine.expect("a history that can have happened")
+        machine.expect("valid key history")
     }
 
     #[test]
     fn members_of_a_cluster_with_raised_revisions_have_gos_checksum() {
         let file = raised(1);
-        let mut file = GoFile::open(file.path()).expect("a file of etcd's");
-        let Ok(Answer::HashKv(hash)) = machine(&file).read(Query::HashKv { revision: 0 }) else { panic!("a checksum") };
-        // As etcd 3.5.16 and 3.6.14 answer.
+        let mut file = GoFile::open(file.path()).expect("open database");
+        let Ok(Answer::HashKv(hash)) = machine(&file).read(Query::HashKv { revision: 0 }) else { panic!("expected a HashKv response") };
+        // The values that etcd 3.5.16 and 3.6.14 return.
         assert_eq!((hash.hash, hash.compact_revision, hash.revision), (313_846_857, 1_000_006, 1_000_006));
-        // A new cluster begins without that row.
+        // A new cluster drops the revision bump row.
         file.keeps_raises = false;
         let status = machine(&file).status();
         assert_eq!((status.keys, status.revision), (5, 1_000_006));
@@ -272,7 +266,7 @@ mod tests {
     #[test]
     fn a_revision_can_be_raised_more_than_once() {
         let file = raised(3);
-        let file = GoFile::open(file.path()).expect("a file of etcd's");
+        let file = GoFile::open(file.path()).expect("open database");
         let mut machine = machine(&file);
         while machine.sweep(100) {}
         assert_eq!(machine.status().revision, 3_000_006);

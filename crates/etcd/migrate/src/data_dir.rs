@@ -1,4 +1,4 @@
-//! Detects which program's data a folder holds, before anything in it is touched.
+//! Detects which program owns a directory, before anything in it is modified.
 
 use crate::backend::GoFile;
 use crate::import;
@@ -10,40 +10,38 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 use storage::Fault;
 
-/// What a data folder holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FolderContents {
-    /// Nothing, or it is not there.
+    /// The directory has no data, or does not exist.
     Nothing,
-    /// A Quorate member's data, or the beginnings of one.
+    /// Data of a Quorate member, possibly only partly initialized.
     Ours,
-    /// Files that are nobody's data, and in nobody's way: the name of one.
+    /// Unrelated files that do not conflict with a member's. Holds the name of one of them.
     Others(String),
-    /// Another program's data: "a Go etcd's data (member/)".
+    /// Another program's data, with a description such as "Go etcd data (member)".
     Foreign(String),
-    /// It cannot be looked into.
     Unreadable(String),
 }
 
-/// What only others write, and who they are.
+/// Directory entries that indicate foreign data, each with a description.
 const OTHERS: [(&str, &str); 5] = [
-    (".restoring", "an interrupted restore's"),
-    ("quorate-log", "a log folder's"),
-    ("proxy", "a Go etcd proxy's"),
-    ("version-2", "a ZooKeeper's"),
-    ("myid", "a ZooKeeper's"),
+    (".restoring", "partially restored"),
+    ("quorate-log", "WAL directory"),
+    ("proxy", "Go etcd proxy"),
+    ("version-2", "ZooKeeper"),
+    ("myid", "ZooKeeper"),
 ];
 
-/// What a Quorate member writes.
+/// Directory entries that a Quorate member creates.
 const OURS: [&str; 9] = [MEMBER, "quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
 
-/// Looks into a folder.
+/// Classifies the contents of a directory.
 pub fn contents(folder: &Path) -> FolderContents {
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return FolderContents::Nothing,
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
-            return FolderContents::Foreign("a file, not a folder".to_owned());
+            return FolderContents::Foreign("a file, not a directory".to_owned());
         }
         Err(error) => return FolderContents::Unreadable(error.to_string()),
     };
@@ -54,18 +52,18 @@ pub fn contents(folder: &Path) -> FolderContents {
     }
     match inspect_data_dir(folder) {
         Ok(Contents::Empty) => {}
-        Ok(Contents::GoEtcd) => return FolderContents::Foreign("a Go etcd's data (member)".to_owned()),
+        Ok(Contents::GoEtcd) => return FolderContents::Foreign("Go etcd data (member)".to_owned()),
         Ok(Contents::Current | Contents::Legacy | Contents::Migrating) | Err(_) => return FolderContents::Ours,
     }
-    // A fresh file system has one of these.
+    // A new file system contains `lost+found`.
     match names.into_iter().find(|name| name != "lost+found" && !OURS.contains(&name.as_str())) {
         Some(name) => FolderContents::Others(name),
         None => FolderContents::Nothing,
     }
 }
 
-/// Where a member's log goes that was given a folder: `None` if that is where it would be without. Go etcd's own place counts as such, too, since
-/// tools write it out.
+/// Resolves `--wal-dir`. Returns `None` if it names the default location. That includes Go etcd's default, because tools pass it
+/// explicitly.
 pub fn log_folder(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
     let wal_dir = std::path::absolute(wal_dir).map_err(|error| format!("--wal-dir={}: {error}", wal_dir.display()))?;
     let data = resolved(data_dir);
@@ -77,13 +75,13 @@ pub fn log_folder(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, St
     if OURS.into_iter().chain(OTHERS.map(|(name, _)| name)).any(|name| name == first) {
         let (wal_dir, data_dir) = (wal_dir.display(), data_dir.display());
         return Err(format!(
-            "--wal-dir={wal_dir} is in the way of what a member keeps in {data_dir} itself; give a folder outside of it"
+            "--wal-dir={wal_dir} conflicts with the member's files in {data_dir}; use a path outside the data directory"
         ));
     }
     Ok(Some(wal_dir))
 }
 
-/// The reason why no member can start on a data directory.
+/// An error that prevents a member from starting on a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
     /// The data directory is incomplete or ambiguous.
@@ -101,7 +99,7 @@ pub enum DataDirError {
     ReplacedDataFile(PathBuf),
 }
 
-/// What a member would start on in `data_dir`. Changes nothing.
+/// Classifies the member data in `data_dir` without modifying it.
 pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, DataDirError> {
     if Staging::export(data_dir).is_interrupted() {
         return Err(DataDirError::InterruptedExport(data_dir.to_owned()));
@@ -127,9 +125,9 @@ mod tests {
 
     #[test]
     fn the_default_place_of_the_log_is_beside_the_data_however_it_is_written() {
-        let root = tempfile::tempdir().expect("the temporary folder can be written");
+        let root = tempfile::tempdir().expect("create temp dir");
         let data = root.path().join("m1");
-        std::os::unix::fs::symlink(root.path(), root.path().join("link")).expect("a link");
+        std::os::unix::fs::symlink(root.path(), root.path().join("link")).expect("create symlink");
         let place = |wal: &str| log_folder(&data, &root.path().join(wal));
         for beside in ["m1", "m1/", "m1/log", "m1/member/wal", "link/m1/member/wal"] {
             assert_eq!(place(beside), Ok(None), "{beside}");
@@ -138,13 +136,13 @@ mod tests {
             assert_eq!(place(apart), Ok(Some(root.path().join(apart))), "{apart}");
         }
         for in_the_way in ["m1/data", "m1/log/m1", "m1/member/log", "m1/../m1/data", "fast/../m1/fast/../data"] {
-            assert!(place(in_the_way).is_err_and(|why| why.contains("is in the way of")), "{in_the_way}");
+            assert!(place(in_the_way).is_err_and(|why| why.contains("conflicts with")), "{in_the_way}");
         }
     }
 
     #[test]
     fn tells_whose_data_it_is() {
-        let root = tempfile::tempdir().expect("the temporary folder can be written");
+        let root = tempfile::tempdir().expect("create temp dir");
         for (sub, names, expected) in [
             ("absent", &[][..], FolderContents::Nothing),
             ("fresh", &["lost+found"], FolderContents::Nothing),
@@ -152,9 +150,9 @@ mod tests {
             ("legacy", &["quorate", "log/1.log"], FolderContents::Ours),
             ("never joined", &["member/lock"], FolderContents::Nothing),
             ("begun", &["data/keyspace.data"], FolderContents::Ours),
-            ("etcd", &["member/snap/db"], FolderContents::Foreign("a Go etcd's data (member)".to_owned())),
-            ("log", &["log", "quorate-log"], FolderContents::Foreign("a log folder's data (quorate-log)".to_owned())),
-            ("zookeeper", &["version-2"], FolderContents::Foreign("a ZooKeeper's data (version-2)".to_owned())),
+            ("etcd", &["member/snap/db"], FolderContents::Foreign("Go etcd data (member)".to_owned())),
+            ("log", &["log", "quorate-log"], FolderContents::Foreign("WAL directory data (quorate-log)".to_owned())),
+            ("zookeeper", &["version-2"], FolderContents::Foreign("ZooKeeper data (version-2)".to_owned())),
             ("else", &["thesis.tex"], FolderContents::Others("thesis.tex".to_owned())),
         ] {
             let folder = root.path().join(sub);

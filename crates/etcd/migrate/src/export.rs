@@ -8,17 +8,17 @@ use keyspace::{SnapshotHead, etcd_row};
 use std::io::{self, Write};
 use std::time::Duration;
 
-/// The reason why a snapshot was not exported.
+/// An error from exporting a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     /// The data file cannot be read.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// Its file cannot be written, or its thread cannot be started.
-    #[error("the snapshot cannot be written: {0}")]
+    /// Writing the file or spawning the export thread failed.
+    #[error("cannot write the snapshot: {0}")]
     Disk(#[from] io::Error),
     /// The receiver of a streamed export read nothing within this timeout.
-    #[error("it was given up; that happens if its receiver takes nothing for {} s", .0.as_secs())]
+    #[error("the export was aborted, which happens if the receiver reads nothing for {} s", .0.as_secs())]
     GivenUp(Duration),
 }
 
@@ -32,7 +32,7 @@ pub fn cluster(head: &SnapshotHead) -> Membership {
     }
 }
 
-/// Writes everything, row by row. The caller ends the file.
+/// Writes all buckets row by row. The caller must finish the returned writer.
 pub fn write_moment<W: Write>(moment: &mut DataFileExportReader, mut writer: Writer<W>) -> Result<Writer<W>, ExportError> {
     for bucket in before_keys(moment.head()) {
         write_bucket(&mut writer, &bucket)?;

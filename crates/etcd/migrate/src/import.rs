@@ -1,17 +1,17 @@
-//! Imports the data folder of a stopped Go member at the first start. The member keeps its id, its keys, its term, its vote, and
-//! every entry that it had synced.
+//! Imports the data directory of a stopped Go etcd member on first start. The member keeps its ID, keys, term, vote and every
+//! synced entry.
 //!
 //! ```text
 //!   member/snap/db ─── keys, leases, alarms ──────┐
-//!   member/snap/*.snap ── members then ──┐        ├──▶ .importing/member ──▶ member
-//!   member/wal ──┬── members since ──────┴────────┤
+//!   member/snap/*.snap ── membership ────┐        ├──▶ .importing/member ──▶ member
+//!   member/wal ──┬── membership changes ─┴────────┤
 //!                └── entries, term, vote ─────────┘
 //! ```
 //!
-//! What cannot be understood stops the start, and nothing was changed then. [`Staging`] makes the switch safe against crashes.
+//! Unrecognized data aborts startup and leaves the directory unchanged. [`Staging`] makes the switch crash-safe.
 //!
-//! Go etcd 3.5 keeps its members in two places, of which the older one counts, and 3.6 goes by the newer one. Where they differ, nobody
-//! knows who is in the cluster, and the start is refused.
+//! Go etcd stores the membership twice: the v2 store is authoritative in 3.5, and the backend in 3.6. If the two disagree, the
+//! membership is ambiguous and startup fails.
 
 mod error;
 mod membership;
@@ -37,13 +37,13 @@ use storage::{Disk, Fault, FileLock, Identity, LogOptions};
 use tracing::info;
 use wal::GoLogSummary;
 
-/// Where an import by an earlier release has its marker until the last step, and the files that it puts into the data directory before.
+/// Imports by earlier releases keep the marker here until the last step, after moving `LEGACY_PARTS` into the data directory.
 const LEGACY_MARKER: &str = ".importing/new/quorate";
 const LEGACY_PARTS: [&str; 3] = ["log", "data", "lock"];
 
-/// So many entries before the last applied one are taken along, for members that are behind (etcd: SnapshotCatchUpEntries).
+/// Number of applied entries to import for lagging followers (etcd: SnapshotCatchUpEntries).
 const ENTRIES_KEPT: u64 = 5000;
-/// How many bytes of entries are written at a time.
+/// Target size of one WAL write.
 const BATCH_BYTES: usize = 8 << 20;
 
 /// Whether a crash interrupted an import after Go etcd's files were set aside.
@@ -52,7 +52,7 @@ pub(crate) fn is_interrupted(data_dir: &Path) -> bool {
     Staging::import(data_dir).is_interrupted() || by_earlier_release && !data_dir.join(MEMBER).is_dir()
 }
 
-/// Completes such an import.
+/// Completes an interrupted import.
 pub fn resume(data_dir: &Path) -> Result<(), Fault> {
     let staging = Staging::import(data_dir);
     if staging.is_interrupted() {
@@ -75,7 +75,7 @@ pub fn take_over(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), ImportEr
     }
     let staging = Staging::import(data_dir);
     staging.clear()?;
-    info!("taking over the data of Go etcd in {}", data_dir.display());
+    info!("importing Go etcd data from {}", data_dir.display());
     let made = make(data_dir);
     if made.is_err() {
         staging.clear()?;
@@ -87,7 +87,7 @@ pub fn take_over(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), ImportEr
     }
     let aside = staging.commit()?;
     staging::remove(&data_dir.join(BIRTHS))?;
-    info!("{identity} goes on after entry {applied}, with a log up to entry {last}; Go etcd's files are in {}", aside.display());
+    info!("imported {identity}: applied entry {applied}, last entry {last}; Go etcd's files are kept in {}", aside.display());
     Ok(())
 }
 
@@ -111,7 +111,7 @@ fn check_data_version(data_dir: &Path, version: &str) -> Result<(), UnsupportedV
     check_supported(format_args!("the data directory {}", data_dir.display()), version)
 }
 
-/// Keeps a Go member from starting meanwhile, and finds one that runs: it has its file locked.
+/// Locks the database file. This fails if Go etcd is running, and prevents it from starting during the import.
 fn lock(folder: &Path) -> Result<FileLock, ImportError> {
     let path = folder.join(MEMBER).join("snap/db");
     match FileLock::exclusive(File::open(&path).map_err(disk("open", &path))?) {
@@ -121,7 +121,7 @@ fn lock(folder: &Path) -> Result<FileLock, ImportError> {
     }
 }
 
-/// Makes the new member, durably; returns who it is, the last entry whose effect is in its keys, and the last of its log.
+/// Durably builds the new member in the staging directory. Returns its identity, last applied entry and last log entry.
 fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     let unfit = |what: String| ImportError::Unfit { folder: folder.to_owned(), what };
     let go = folder.join(MEMBER);
@@ -131,33 +131,33 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     let log = GoLogSummary::read(&go.join("wal"))?;
     if contents.downgrades {
         return Err(unfit(
-            "the cluster is on its way to an older version; end that first (`etcdctl downgrade cancel`)".to_owned(),
+            "a cluster downgrade is in progress; cancel it first with `etcdctl downgrade cancel`".to_owned(),
         ));
     }
     let index = contents.applied.index;
     let applied = log.position(index).ok_or_else(|| {
         unfit(format!(
-            "its keys hold what entry {index} did, but its log has the entries from {} to {}",
+            "the database is at index {index}, but the WAL contains entries {} to {}",
             log.base().index + 1,
             log.last()
         ))
     })?;
-    // 3.4 does not say the term, and notes the index only when keys change: leases and members may be newer. Those commands come again, and
-    // change nothing the second time.
+    // etcd 3.4 stores no term, and updates the index only when keys change, so leases and members may be newer than the index.
+    // Replaying those commands is idempotent.
     let is_exact = contents.applied.epoch != 0 && (contents.applied == applied || !holds_only_members(&log, index)?);
     if is_exact && contents.applied != applied {
-        return Err(unfit(format!("its keys hold what entry {} did, but its log has entry {applied} there", contents.applied)));
+        return Err(unfit(format!("the database is at entry {}, but the WAL has entry {applied} at that index", contents.applied)));
     }
     contents.applied = applied;
     membership::complete(contents, &go.join("snap"), &log, is_exact)?;
 
     let new = Layout::current(&Staging::import(folder).path).disk(Disk::private);
     let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default())?;
-    let BlankOrKeyspaceFolder::Blank(blank) = opened else { panic!("nobody is in a folder that was just made") };
+    let BlankOrKeyspaceFolder::Blank(blank) = opened else { panic!("a new directory must be blank") };
     let identity = Identity::of(log.cluster, log.member);
     let first = index.saturating_sub(ENTRIES_KEPT).max(beginning(&log)?.index);
     let base = log.position(first).expect("the log has all entries after its base");
-    // What is known to be committed is written when it is there.
+    // The real commit index is written later, once the entries it covers are in the WAL.
     let promise = Promise { committed: first, ..log.promise };
     let mut failed = None;
     let mut pieces = keys.pieces(&mut failed)?;
@@ -165,7 +165,7 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     drop(pieces);
     failed.map_or(Ok(()), Err)?;
     let (machine, mut new) = made?;
-    assert_eq!(machine.applied(), applied, "the keys stand for this entry");
+    assert_eq!(machine.applied(), applied, "the imported keyspace must be at the applied entry");
 
     let mut batch: Vec<Entry> = Vec::new();
     let mut bytes = 0;
@@ -179,9 +179,9 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     if first < log.last() {
         log.entries(first + 1..=log.last(), |entry| {
             if entry.position.index > index {
-                // It is still to be applied, and a member must not pass over what others apply.
+                // An unapplied entry must be decodable, because a member cannot skip an entry that its peers apply.
                 let decoded =
-                    codec::decode(&entry).map_err(|why| unfit(format!("entry {} of its log: {why}", entry.position)))?;
+                    codec::decode(&entry).map_err(|why| unfit(format!("cannot decode WAL entry {}: {why}", entry.position)))?;
                 if let Some(Command::ClusterVersion(version)) = &decoded.command {
                     check_data_version(folder, version)?;
                 }
@@ -201,8 +201,8 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     Ok((identity, applied, last))
 }
 
-/// After which entry the log says all that happened. Where a snapshot was restored, keys were there before the first command: the log begins
-/// with the members, and then names a snapshot. Who joins later has to get the keys, too.
+/// Returns the position after which the log records every change. In a restored cluster, keys predate the first command: the log
+/// starts with membership entries, followed by a snapshot record. Members that join later need a snapshot to receive those keys.
 fn beginning(log: &GoLogSummary) -> Result<Position, ImportError> {
     let first = log.snapshots.first().copied().filter(|first| log.position(first.index) == Some(*first));
     match first {
@@ -211,8 +211,8 @@ fn beginning(log: &GoLogSummary) -> Result<Position, ImportError> {
     }
 }
 
-/// Whether a log has come no further than what a cluster begins with. So it is where etcdctl 3.4 has restored a snapshot: it leaves the term in the
-/// keys that etcd 3.5 had written there.
+/// Whether the log up to `index` contains only the bootstrap membership entries. This is the case after a restore by etcdctl 3.4,
+/// which leaves the term written by etcd 3.5 in the database.
 fn holds_only_members(log: &GoLogSummary, index: u64) -> Result<bool, ImportError> {
     if log.base() != Position::ZERO {
         return Ok(false);

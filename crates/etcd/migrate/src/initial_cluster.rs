@@ -4,9 +4,9 @@ use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-/// `--initial-cluster` does not list the member, or lists it with other URLs than it advertises.
+/// `--initial-cluster` omits the member, or lists URLs that differ from its advertised ones.
 #[derive(Debug, thiserror::Error)]
-#[error("--initial-cluster must name this member: {0}")]
+#[error("--initial-cluster must include this member: {0}")]
 pub struct NotInCluster(pub String);
 
 /// Checks that `cluster` lists the member `name` with the peer URLs that it advertises.
@@ -14,12 +14,12 @@ pub fn check_member(cluster: &[MemberSpec], name: &str, advertised: &[Url]) -> R
     let Some(member) = cluster.iter().find(|member| member.name == name) else {
         let mut names: Vec<&str> = cluster.iter().map(|member| member.name.as_str()).collect();
         names.sort_unstable();
-        return Err(NotInCluster(format!("it names {}, but --name is {name}", names.join(", "))));
+        return Err(NotInCluster(format!("it lists {}, but --name is {name}", names.join(", "))));
     };
     if !are_same(&member.peer_urls, advertised) {
         let join = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
         let (listed, advertised) = (join(&member.peer_urls), join(advertised));
-        return Err(NotInCluster(format!("it says {name}={listed}, but --initial-advertise-peer-urls is {advertised}")));
+        return Err(NotInCluster(format!("it lists {name}={listed}, but --initial-advertise-peer-urls is {advertised}")));
     }
     Ok(())
 }
@@ -31,7 +31,7 @@ pub fn are_same(one: &[Url], other: &[Url]) -> bool {
     one.len() == other.len() && one.iter().all(|url| other.contains(url) || other.iter().any(|other| is_same(url, other)))
 }
 
-/// The first name among these that cannot be looked up now.
+/// Returns the first host name that does not currently resolve.
 pub fn unknown_host<'a>(urls: impl IntoIterator<Item = &'a Url>) -> Option<&'a str> {
     urls.into_iter().find(|url| addresses(url).is_empty()).and_then(|url| match url.address() {
         Address::Tcp { host, .. } => Some(host.as_str()),
@@ -56,7 +56,7 @@ fn is_same_name(one: &Url, other: &Url) -> bool {
     port == other_port && name(one) == name(other)
 }
 
-/// Where a URL leads; nowhere, if its name cannot be looked up.
+/// Resolves a URL. Returns no addresses if the lookup fails.
 fn addresses(url: &Url) -> Vec<SocketAddr> {
     let Address::Tcp { host, port } = url.address() else { return Vec::new() };
     match host.parse::<IpAddr>() {

@@ -1,4 +1,4 @@
-//! Opens the folder of a stopped member for `quorate recover` and `quorate to-etcd`.
+//! Opens the data directory of a stopped member for `quorate recover` and `quorate to-etcd`.
 
 use etcd_storage::layout::{Contents, Layout, LayoutError, migrate};
 use etcd_storage::{
@@ -13,46 +13,35 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use storage::{Disk, LogOptions};
 
-/// An error from opening a stopped member's folder.
+/// An error from opening a stopped member's data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenStoppedMemberError {
-    /// There is no member.
-    #[error("{} holds no member of Quorate; give the folder that is its --data-dir", .0.display())]
+    #[error("{} contains no Quorate member data; specify the member's --data-dir", .0.display())]
     Nobody(PathBuf),
     /// The member runs as another user.
     #[error(
-        "{} belongs to user {owner}, and this runs as user {me}: the member could not read what would be written now. Run it as that user, for example \
-         with `sudo -u '#{owner}'` before the command",
+        "{} belongs to user {owner}, but this command is running as user {me}, so the member could not read the new files. \
+         Run the command as the owner, for example with `sudo -u '#{owner}'`",
         .folder.display()
     )]
     Owner {
-        /// Which folder.
         folder: PathBuf,
-        /// Whose it is.
         owner: u32,
-        /// Who this is.
         me: u32,
     },
-    /// The log is elsewhere.
-    #[error("the log that goes with {} is in {log}: add --wal-dir={log} to this command", .folder.display())]
+    /// The member has a separate WAL directory, but `--wal-dir` was not given.
+    #[error("the WAL for {} is in {log}; add --wal-dir={log} to this command", .folder.display())]
     LogApart {
-        /// The data folder.
         folder: PathBuf,
-        /// The log's.
         log: String,
     },
-    /// There is no log.
-    #[error("{} holds no member's log; if this member keeps its log in its data folder, leave out --wal-dir", .0.display())]
+    #[error("{} contains no WAL; omit --wal-dir if the member keeps its WAL in its data directory", .0.display())]
     NoLog(PathBuf),
-    /// Nobody may look there, or the disk failed.
-    #[error("cannot look into {}: {source}", .folder.display())]
+    #[error("cannot access {}: {source}", .folder.display())]
     Closed {
-        /// Where.
         folder: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
-    /// What is there cannot be used.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The data directory is incomplete or ambiguous.
@@ -60,7 +49,7 @@ pub enum OpenStoppedMemberError {
     Layout(#[from] LayoutError),
 }
 
-/// Opens it, and keeps the member from starting meanwhile. Leaves the log where it is.
+/// Opens and locks the data directory, so that the member cannot start. Never moves the WAL.
 pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(OpenedMemberFolder, Disk), OpenStoppedMemberError> {
     let nobody = || OpenStoppedMemberError::Nobody(data_dir.to_owned());
     let found = fs::canonicalize(data_dir).and_then(|folder| Ok((fs::metadata(Layout::of(&folder).path(MARKER))?.uid(), folder)));
@@ -69,7 +58,7 @@ pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(OpenedMem
         _ => OpenStoppedMemberError::Closed { folder: data_dir.to_owned(), source },
     })?;
     refuse_others(&folder, owner, geteuid().as_raw())?;
-    // A member that starts would begin to keep it there.
+    // Opening with a new WAL directory would move the WAL there, as at member startup.
     if let Some(log) = wal_dir.filter(|log| !log.join(LOG_MARKER).is_file()) {
         return Err(OpenStoppedMemberError::NoLog(log.to_owned()));
     }

@@ -1,12 +1,13 @@
-//! Recovers a cluster that lost its majority from one of its members: `--force-new-cluster` and `quorate recover`.
+//! Recovers from quorum loss using one surviving member: `--force-new-cluster` and `quorate recover`.
 //!
 //! ```text
 //!   log   … applied … committed … last │ remove m2 │ remove m3 │
-//!                                       └─ written here. Then all of the log counts as committed
+//!                                       └─ appended by recovery, which then commits the whole log
 //! ```
 //!
-//! The member keeps its id, its cluster's id, and all that its log holds: what the others acknowledged together with it is in there. Its disk gets another
-//! birth ([`consensus::Births`]), so if the others come back they belong to another history, and neither takes anything from the other.
+//! The member keeps its ID, its cluster ID and its whole log, which includes every write that it helped to commit. It gets a new
+//! data directory ID ([`consensus::DirIds`]), so if the other members return, both sides detect the diverged history and reject
+//! each other.
 
 mod quorum;
 mod summary;
@@ -32,11 +33,10 @@ const READ_BYTES: usize = 1 << 20;
 /// An error from recovering a cluster from one member.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// The folder cannot be opened.
     #[error(transparent)]
     Stopped(#[from] OpenStoppedMemberError),
-    /// Its cluster has removed it, or it has not heard of its cluster yet.
-    #[error("{0} is not among the members of its cluster, as far as its log says: there is nothing with which it could go on")]
+    /// The member was removed, or has not received the membership yet.
+    #[error("cannot recover from {0}: according to its log, it is not a member of the cluster")]
     Stranger(Identity),
     /// A recovery would split the cluster.
     #[error(
@@ -44,7 +44,6 @@ pub enum RecoverError {
          To make a separate cluster from a copy, use `quorate restore`"
     )]
     HasQuorum(String),
-    /// What it holds cannot be used.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// Reading or writing the WAL failed.
@@ -58,13 +57,13 @@ pub enum RecoverError {
     Probe(std::io::Error),
 }
 
-/// Looks into the folder of a stopped member.
+/// Summarizes a stopped member without recovering it.
 pub fn look_at_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<StoppedMemberSummary, RecoverError> {
     let (found, _, _) = open(data_dir, wal_dir)?;
     Ok(found)
 }
 
-/// Makes a stopped member the only one of its cluster, durably.
+/// Durably makes a stopped member the only member of its cluster.
 pub fn recover_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<StoppedMemberSummary, RecoverError> {
     let (found, mut store, disk) = open(data_dir, wal_dir)?;
     if let Some(running) = quorum::running_quorum_offline(&found).map_err(RecoverError::Probe)? {
@@ -87,7 +86,7 @@ fn written(folder: &Path) -> Option<SystemTime> {
     segments.flatten().filter_map(|segment| segment.metadata().ok()?.modified().ok()).max()
 }
 
-/// Who is in the cluster at the end of the log, committed or not.
+/// Summarizes the member, using the membership at the end of its log, including uncommitted changes.
 pub fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, RecoverError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     let committed = store.recovered.promise.committed.max(store.machine.applied().index);
@@ -126,17 +125,17 @@ pub fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, RecoverE
     })
 }
 
-/// The changes that the machine has not applied yet.
+/// Visits the membership changes that have not been applied yet.
 fn each_change(store: &OpenedMemberFolder, mut take: impl FnMut(u64, MemberChange)) -> Result<(), RecoverError> {
     let (reader, last) = (store.log.reader(), store.recovered.last);
     let mut next = store.machine.applied().index + 1;
     while next <= last {
         let entries = reader.read(next, last, READ_BYTES)?;
-        assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
+        assert!(!entries.is_empty(), "an open log has no gaps");
         next += entries.len() as u64;
         for entry in entries.into_iter().filter(|entry| entry.kind == EntryKind::Configuration) {
             let unclear =
-                |why| RecoverError::InvalidEntry(format!("the log's entry {} cannot be understood: {why}", entry.position));
+                |why| RecoverError::InvalidEntry(format!("cannot decode WAL entry {}: {why}", entry.position));
             if let (_, Some(change)) = ConfChange::decode(&entry.data).map_err(unclear)? {
                 take(entry.position.index, change);
             }
@@ -145,17 +144,17 @@ fn each_change(store: &OpenedMemberFolder, mut take: impl FnMut(u64, MemberChang
     Ok(())
 }
 
-/// Removes all others. After a crash on the way it can be done again.
+/// Removes all other members. Safe to repeat after a crash.
 pub fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder, disk: &Disk) -> Result<(), OpenError> {
     let me = found.identity.member();
-    let birth = || Birth::new(unforeseen()).expect("it is never 0");
-    // First: from now on the others have nothing to say to this member, whatever becomes of it. It remembers theirs, so that two that each went on alone
-    // know that they have parted.
+    let birth = || Birth::new(unforeseen()).expect("the random ID is nonzero");
+    // Change the data directory ID first, so that the old peers are rejected even if a later step fails. Keep their IDs, so that
+    // two independently recovered members detect that they have diverged.
     let (file, births) = BirthsFile::open(disk, me, birth())?;
     file.keep(&births.reborn(me, birth()))?;
 
     let after = found.last;
-    // What the others may have done in that term is of another history.
+    // The old peers may have used this term too, but in a separate history.
     let epoch = store.recovered.promise.epoch + 1;
     let promote = found.member.is_learner.then_some(MemberChange::Promote { id: me.0 });
     let changes = promote.into_iter().chain(found.others.iter().map(|other| MemberChange::Remove { id: other.id }));
@@ -174,7 +173,7 @@ pub fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder, disk:
     };
     let append = (!entries.is_empty()).then_some(Append { after, entries });
     persist(Persist { ticket: Ticket(0), promise: Some(promise), append })?;
-    // Only what is durable can be committed.
+    // The entries must be durable before they are marked as committed.
     persist(Persist { ticket: Ticket(0), promise: Some(Promise { committed: last, ..promise }), append: None })?;
     store.recovered = store.log.contents();
     Ok(())
@@ -199,18 +198,18 @@ mod tests {
         let founded = bootstrap(&[spec(1), spec(2), spec(3)], "token");
         let (identity, before) = (Identity::of(founded.cluster_id, founded.ids["m2"]), founded.promise);
         let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default());
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let mut store = blank.create_keyspace(identity, before, founded.entries, DataFileCacheSizes::default()).unwrap();
         assert_eq!(look(&store).unwrap().others.len(), 2);
         write(&look(&store).unwrap(), &mut store, &disk).unwrap();
         assert!(look(&store).unwrap().is_alone());
 
-        // All was written but for the word that it counts.
+        // Simulate a crash before the commit index was written.
         let promise = Promise { committed: before.committed, ..store.recovered.promise };
         store.log.write(&[Persist { ticket: Ticket(0), promise: Some(promise), append: None }]).unwrap();
         store.recovered = store.log.contents();
         let found = look(&store).unwrap();
-        assert!(found.others.is_empty() && !found.is_alone(), "the others still decide");
+        assert!(found.others.is_empty() && !found.is_alone(), "the removals are not committed yet");
         write(&look(&store).unwrap(), &mut store, &disk).unwrap();
         assert_eq!(store.recovered.promise.committed, store.recovered.last);
         assert!(look(&store).unwrap().is_alone());

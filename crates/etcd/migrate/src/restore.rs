@@ -1,19 +1,21 @@
-//! Restores a cluster: builds a member's folder from the folders of another cluster's stopped members, or from a snapshot.
+//! Builds the data directory of a new cluster's member from a snapshot, or from the data directories of another cluster's stopped
+//! members.
 //!
 //! ```text
-//!   copies ── duplicate, open ──▶ the one whose log goes furthest ── apply what its data file lacks ──▶ machine
-//!   snapshot ── row by row ([`GoFile`]) ──────────────────────────────────────────────────────────────────▶ machine
-//!                                                                                                        │ new members, new ids
-//!   data-dir ◀── rename ── data-dir/.restoring/new ◀── as a snapshot, after which a new log begins ──────┘
+//!   copies ── duplicate, open ──▶ pick the most recent log ── apply unapplied entries ──▶ state machine
+//!   snapshot ── row by row (`GoFile`) ──────────────────────────────────────────────────▶ state machine
+//!                                                                                           │ new members, new IDs
+//!   data-dir ◀── rename ── data-dir/.restoring/new ◀── snapshot, followed by an empty log ──┘
 //! ```
 //!
-//! Among copies of a majority, the most advanced log holds all that the old cluster acknowledged: a member with less could not be elected.
+//! Given copies from a majority, the most recent log contains every acknowledged write, by the same argument as the election
+//! restriction.
 //!
-//! All members of the new cluster must begin with the same. They cannot ask each other, but what they begin with is in their ids: these are
-//! made, as always, of addresses and token, and of where the old log ended, or of the snapshot's checksum. Members that were restored from something else, or that were not
-//! restored at all, are in another cluster, which refuses them.
+//! All members of the new cluster must start from the same state. They cannot coordinate, so their IDs are derived not only from
+//! the URLs and token, but also from the last entry of the old log or the snapshot's checksum. A member that was restored from
+//! other data, or not restored at all, has a different cluster ID and is rejected.
 //!
-//! A member that is to have its log in a folder of its own is made as any other. Its first start moves the log there.
+//! A separate WAL directory needs no special handling: the member moves its WAL there on first start.
 
 mod error;
 mod report;
@@ -39,23 +41,22 @@ use scratch::RestoreStagingFolder;
 use std::path::{Path, PathBuf};
 use storage::{Disk, Identity, LogOptions};
 
-/// How many bytes of the log are read at a time, and how many changes wait in memory for the disk.
+/// Size of one WAL read, and the amount of buffered changes that triggers a flush.
 const BATCH_BYTES: usize = 8 << 20;
-/// How much is swept up between two looks at those.
+/// Amount of compaction work between two checks of the flush threshold.
 const SWEEP: usize = 10_000;
 
-/// The options of a restore.
 #[derive(Debug)]
 pub struct RestoreOptions {
-    /// Folders of stopped members of one cluster, and of their logs where those are apart. Or one snapshot file.
+    /// One snapshot file, or the data directories (and any separate WAL directories) of stopped members of one cluster.
     pub copies: Vec<PathBuf>,
-    /// Whether a snapshot file may lack its checksum, or have a wrong one.
+    /// Whether to accept a snapshot with a missing or incorrect checksum.
     pub skip_hash_check: bool,
-    /// Whether to take also copies whose log was in a folder of its own and is lost: the last that their member held is missing there.
+    /// Whether to accept copies whose separate WAL directory is lost. Such a copy lacks the member's most recent writes.
     pub without_logs: bool,
     /// The member to create.
     pub member: RestoreTarget,
-    /// How much newer the newest revision becomes; with any, all is compacted there.
+    /// Amount to add to the revision. If set, the history is compacted at the new revision.
     pub skip_revisions: Option<i64>,
 }
 
@@ -76,9 +77,9 @@ pub struct RestoreTarget {
     pub initial_advertise_peer_urls: Vec<Url>,
 }
 
-/// Makes a member of a new cluster. The copies stay as they are.
+/// Creates a member of a new cluster. The inputs are not modified.
 pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
-    // Before anything is copied: a wrong name is found at once.
+    // Fail fast on a wrong name, before copying anything.
     check_member(&order.member.initial_cluster, &order.member.name, &order.member.initial_advertise_peer_urls)?;
     let scratch = RestoreStagingFolder::within(&order.member.data_dir)?;
     let RecoveredState { mut machine, origin, from } = match &order.copies[..] {
@@ -104,7 +105,7 @@ pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
     let status = new.status();
     let hash = match new.read(keyspace::Query::HashKv { revision: 0 }) {
         Ok(keyspace::Answer::HashKv(hash)) => hash.hash,
-        other => panic!("a whole history has a checksum, not {other:?}"),
+        other => panic!("expected a HashKv response, got {other:?}"),
     };
     drop(new);
     scratch.finish()?;
@@ -114,7 +115,7 @@ pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
 /// The state recovered from the old cluster.
 struct RecoveredState {
     machine: Machine,
-    /// What tells it from all others.
+    /// Identifies the source data. Hashed into the new cluster's IDs.
     origin: String,
     from: RestoredFrom,
 }
@@ -142,7 +143,7 @@ impl RecoveredState {
         let sha256 = checksum(path, skip_hash_check)?;
         let mut failed = None;
         let mut pieces = file.pieces(&mut failed)?;
-        // Whose it is does not matter: it goes when the new member is made.
+        // The identity is arbitrary, because this temporary store is deleted after the restore.
         let identity = Identity::of(0, NodeId(1));
         let made = make(&scratch.path("0"), identity, Promise::default(), || Ok::<_, GoFileError>(pieces.next()))?;
         drop(pieces);
@@ -158,7 +159,7 @@ impl RecoveredState {
         Ok(RecoveredState { machine, origin: format!("a snapshot with the checksum {digits}"), from })
     }
 
-    /// From a copy of a Quorate member's `member/snap/db`. As with Go etcd, that needs `--skip-hash-check`.
+    /// Loads a copy of a Quorate member's `member/snap/db`. As with Go etcd, this requires `--skip-hash-check`.
     fn of_data_file(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreError> {
         let sha256 = checksum(path, skip_hash_check)?;
         let loaded = duplicate_data_file(path, &scratch.path("0"))
@@ -176,7 +177,7 @@ fn open(folders: impl Into<Folders>) -> Result<BlankOrKeyspaceFolder, OpenError>
     open_keyspace(folders, LogOptions::default(), DataFileCacheSizes::default())
 }
 
-/// Opens all copies and keeps the one whose log goes furthest open.
+/// Opens all copies. Returns their summaries, and the index and open store of the one with the most recent log.
 fn furthest(
     copies: &[PathBuf],
     without_logs: bool,
@@ -218,16 +219,16 @@ fn furthest(
         }
         found.push(this);
     }
-    // The command line asks for a copy, which may have been a log's alone.
+    // The command line requires at least one path, but all of them may be WAL directories.
     let (taken, store) = best.ok_or_else(|| RestoreError::Nobody(logs.first().cloned().unwrap_or_default()))?;
     Ok((found, taken, store))
 }
 
-/// Applies what the log holds and the data file does not yet.
+/// Applies the log entries that are not yet in the data file.
 fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &Path) -> Result<(), RestoreError> {
     while machine.applied().index < last {
         let entries = log.read(machine.applied().index + 1, last, BATCH_BYTES)?;
-        assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
+        assert!(!entries.is_empty(), "an open log has no gaps");
         for entry in entries {
             let position = entry.position;
             let unclear =
@@ -256,7 +257,8 @@ fn flush(machine: &mut Machine) -> Result<(), DataError> {
     machine.values_mut().take_fault().map_or(Ok(()), Err)
 }
 
-/// What the new cluster's ids are made of, beside its addresses: all that decides what its members begin with.
+/// Builds the token from which, together with the URLs, the new IDs are derived. It covers every input that affects the initial
+/// state.
 fn token(member: &RestoreTarget, origin: &str, skip: Option<i64>) -> String {
     let skipped = skip.map(|by| format!(", {by} revisions later")).unwrap_or_default();
     format!("{} restored from {origin}{skipped}", member.initial_cluster_token)
@@ -274,7 +276,8 @@ fn members(cluster: &[MemberSpec], bootstrap: &Bootstrap) -> Vec<Member> {
         .collect()
 }
 
-/// Makes a member's folder of the pieces of a snapshot. The first error is that of the pieces, the second that of what came of them.
+/// Creates a data directory from snapshot chunks. The outer error is from producing the chunks, the inner one from restoring
+/// them.
 fn make<E: Into<RestoreError>>(
     folder: &Path,
     identity: Identity,
@@ -283,7 +286,7 @@ fn make<E: Into<RestoreError>>(
 ) -> Result<Result<Machine, ReceiveError>, RestoreError> {
     let BlankOrKeyspaceFolder::Blank(blank) = open(Layout::current(folder).disk(Disk::private)).map_err(RestoreError::Copy)?
     else {
-        panic!("nobody is in a folder that was just made")
+        panic!("a new directory must be blank")
     };
     let mut failed = None;
     let mut pieces = std::iter::from_fn(|| {

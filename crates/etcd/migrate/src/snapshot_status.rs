@@ -11,21 +11,21 @@ use std::path::Path;
 pub struct SnapshotStatus {
     /// CRC-32C of all buckets: name, then keys and values.
     pub hash: u32,
-    /// Of the last change.
+    /// Revision of the last change.
     pub revision: i64,
-    /// How many rows there are in all buckets, which is what etcdutl 3.5 calls keys.
+    /// Number of rows in all buckets, which etcdutl 3.5 reports as keys.
     pub rows: u64,
-    /// How long the file is, without its checksum.
+    /// File size, excluding the checksum.
     pub bytes: u64,
 }
 
-/// Reads all of a snapshot file, and so finds whatever is damaged.
+/// Computes the statistics. This reads the whole file, so it also detects corruption.
 pub fn snapshot_status(path: &Path) -> Result<SnapshotStatus, GoFileError> {
     if etcd_storage::is_data_file(path) {
         return Err(GoFileError::DataFile(path.to_owned()));
     }
     match checksum(path, false) {
-        // A copy of a member's `db` has none.
+        // A copy of a member's `db` has no checksum.
         Ok(_) | Err(GoFileError::Unchecked(_)) => {}
         Err(changed) => return Err(changed),
     }

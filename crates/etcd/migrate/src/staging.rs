@@ -1,11 +1,11 @@
-//! Replaces `member` in a data directory with a converted copy, safely against crashes.
+//! Crash-safe replacement of `member` in a data directory with a converted copy.
 //!
 //! ```text
 //!   build <staging>/member ──▶ rename it to <staging>/complete ──▶ set `member` aside ──▶ rename <staging>/complete to `member`
 //! ```
 //!
-//! While the original has its name, a conversion starts over. After that only the last rename is left. So two programs never both run as
-//! this member.
+//! After a crash, the conversion starts over if the original is still named `member`. Otherwise only the last rename remains.
+//! Quorate and Go etcd can therefore never both run as this member.
 
 use etcd_storage::layout::MEMBER;
 use std::fs::{self, File};
@@ -35,7 +35,7 @@ impl Staging<'_> {
         Staging { data_dir, path: data_dir.join(".to-etcd"), aside: "quorate-data" }
     }
 
-    /// Whether `name` is that of an original that this kind of conversion has set aside.
+    /// Whether `name` is a backup left by this kind of conversion.
     pub(crate) fn is_original(&self, name: &str) -> bool {
         name.starts_with(self.aside)
     }
@@ -52,7 +52,7 @@ impl Staging<'_> {
 
     /// Replaces `member`. Returns the new path of the original.
     pub(crate) fn commit(&self) -> Result<PathBuf, Fault> {
-        let aside = self.aside_paths().find(|path| !path.exists()).expect("there is no last name");
+        let aside = self.aside_paths().find(|path| !path.exists()).expect("the iterator is infinite");
         rename(&self.path.join(MEMBER), &self.path.join(COMPLETE))?;
         rename(&self.data_dir.join(MEMBER), &aside).inspect_err(|_| {
             if !aside.exists() {

@@ -1,13 +1,13 @@
-//! Converts the folder of a stopped member into a Go etcd data folder. Go etcd then continues as that member.
+//! Converts the data directory of a stopped member to Go etcd's format, so that Go etcd can run as that member.
 //!
 //! ```text
-//!   data ──▶ member/snap/db, member/snap/*.snap     all as of the last entry that the data file holds
-//!   log  ──▶ member/wal                             the entries after that, term and vote
+//!   data ──▶ member/snap/db, member/snap/*.snap     the state at the data file's last applied entry
+//!   log  ──▶ member/wal                             later entries, term and vote
 //! ```
 //!
-//! After a crash the same command starts over or completes the conversion ([`Staging`]).
+//! After a crash, rerunning the command restarts or completes the conversion ([`Staging`]).
 //!
-//! The file with the births stays: should Quorate take the folder over once more, the other members know its disk again.
+//! The file of data directory IDs is kept, so that peers recognize the member if Quorate imports the directory again.
 
 use crate::bolt::Writer;
 use crate::export::{ExportError, cluster, write_moment};
@@ -23,37 +23,31 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use storage::{Disk, Fault, Identity};
 
-/// How many bytes of the log are read at a time.
+/// Maximum size of one WAL read.
 const READ_BYTES: usize = 8 << 20;
 
-/// An error from converting a folder for Go etcd.
+/// An error from converting a data directory for Go etcd.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderConversionError {
-    /// The folder cannot be opened.
     #[error(transparent)]
     Stopped(#[from] OpenStoppedMemberError),
     /// Reading the WAL or renaming the converted data failed.
     #[error(transparent)]
     Storage(#[from] Fault),
-    /// Our own data cannot be used.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The keys cannot be written.
+    /// Writing the database file failed.
     #[error(transparent)]
     Keys(#[from] ExportError),
-    /// The disk failed.
     #[error("could not {what} {}: {source}", .path.display())]
     Disk {
-        /// What was tried.
         what: &'static str,
-        /// With what.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
 }
 
-/// Gives a stopped member's folder to Go etcd. Returns where our own files are.
+/// Converts a stopped member's data directory for Go etcd. Returns the path where Quorate's files are kept.
 pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, FolderConversionError> {
     let staging = Staging::export(data_dir);
     if staging.is_interrupted() {
@@ -68,14 +62,14 @@ pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, 
     staging.clear()?;
     let converted = staging.path.join(MEMBER);
     make(&store, &converted).inspect_err(|_| {
-        // The disk may be full, and the member has to be able to start again.
+        // Free the space: the disk may be full, and the member must be able to restart.
         let _ = staging.clear();
     })?;
     staging::copy(&data_dir.join(MEMBER).join(BIRTHS), &converted.join(BIRTHS))?;
     Ok(staging.commit()?)
 }
 
-/// Makes a Go member's folder, durably.
+/// Durably writes a Go etcd `member` directory.
 fn make(store: &OpenedMemberFolder, folder: &Path) -> Result<(), FolderConversionError> {
     let (snap, wal) = (folder.join("snap"), folder.join("wal"));
     [&snap, &wal].into_iter().try_for_each(|folder| create(folder))?;
@@ -110,7 +104,7 @@ fn write_log<W: Write>(store: &OpenedMemberFolder, applied: Position, out: W, pa
     let mut next = applied.index + 1;
     while next <= last {
         let entries = reader.read(next, last, READ_BYTES)?;
-        assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
+        assert!(!entries.is_empty(), "an open log has no gaps");
         next += entries.len() as u64;
         entries.into_iter().try_for_each(|entry| written(log.write(&Record::Entry(entry))))?;
     }
@@ -147,12 +141,12 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path();
         let open = || open_keyspace(Disk::private(folder), LogOptions::default(), DataFileCacheSizes::default());
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open() else { panic!("a blank folder") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open() else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
         drop(blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap());
         let aside = give_to_etcd(folder, None).unwrap();
 
-        // The crash came before the last rename.
+        // Simulate a crash before the last rename.
         let staging = Staging::export(folder).path;
         fs::create_dir(&staging).unwrap();
         fs::rename(folder.join(MEMBER), staging.join("complete")).unwrap();

@@ -2,29 +2,23 @@
 
 use std::io;
 
-/// An error from reading a file. The caller adds the file's name to the message, if it knows the name.
+/// An error from reading a bbolt file. Callers prefix the message with the file name.
 #[derive(Debug, thiserror::Error)]
 pub enum BoltReadError {
-    /// The disk failed.
     #[error("cannot be read: {0}")]
     Disk(#[from] io::Error),
-    /// There is nothing of bbolt in it.
     #[error("is not a bbolt file: {0}")]
     Foreign(&'static str),
-    /// It ends before its last page.
-    #[error("is cut off: it has {found} bytes, and should have {expected}")]
+    #[error("is truncated: found {found} bytes, expected {expected}")]
     Short {
-        /// How long it is.
+        /// File size in bytes.
         found: u64,
-        /// How long its pages are together.
+        /// Total size of all pages in bytes.
         expected: u64,
     },
-    /// A page that cannot be.
-    #[error("is damaged: page {page} {what}")]
+    #[error("is corrupt: page {page} {what}")]
     Damaged {
-        /// Which.
         page: u64,
-        /// What is wrong with it.
         what: String,
     },
 }

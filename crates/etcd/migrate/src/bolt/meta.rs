@@ -1,9 +1,9 @@
-//! The two meta pages, which locate everything else in the file. A transaction writes the one that the transaction before it did
-//! not, so that one of them is whole after any crash; the newer one counts.
+//! The two meta pages, which locate everything else in the file. Transactions alternate between them, so one is always valid
+//! after a crash. The newest valid one is used.
 //!
 //! ```text
-//!   magic u32 │ version u32 │ page size u32 │ flags u32 │ root page u64 │ root's sequence u64 │ freelist page u64 │ pages in use u64 │
-//!   transaction u64 │ FNV-64a of all that u64
+//!   magic u32 │ version u32 │ page size u32 │ flags u32 │ root page u64 │ root sequence u64 │ freelist page u64 │ page count u64 │
+//!   transaction u64 │ FNV-64a of the preceding fields u64
 //! ```
 
 use super::error::BoltReadError;
@@ -15,7 +15,7 @@ const VERSION: u32 = 2;
 const CHECKED: usize = 56;
 const LENGTH: usize = CHECKED + 8;
 
-/// The page sizes that Go looks for the second meta page with (db.go: getPageSizeFromSecondMeta).
+/// Base-2 logarithms of the page sizes that bbolt tries to locate the second meta page (db.go: getPageSizeFromSecondMeta).
 const PAGE_SIZES: std::ops::RangeInclusive<u32> = 10..=24;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,13 +23,13 @@ pub(super) struct Meta {
     pub(super) page_bytes: u32,
     pub(super) root: u64,
     pub(super) freelist: u64,
-    /// The first page that was never in use.
+    /// The high-water mark: the first page ID that has never been allocated.
     pub(super) end: u64,
     pub(super) transaction: u64,
 }
 
 impl Meta {
-    /// The newer one of the two that is whole.
+    /// Returns the newest valid meta page.
     pub(super) fn find(source: &impl ReadAt) -> Result<Meta, BoltReadError> {
         let length = source.length()?;
         let read = |offset: u64| -> Result<Option<[u8; HEADER + LENGTH]>, BoltReadError> {
@@ -40,7 +40,7 @@ impl Meta {
             source.read_exact_at(offset, &mut page)?;
             Ok(Some(page))
         };
-        let Some(page) = read(0)? else { return Err(BoltReadError::Foreign("it is too short")) };
+        let Some(page) = read(0)? else { return Err(BoltReadError::Foreign("file too short")) };
         let first = Meta::decode(&page[HEADER..]);
         let mut newest = first;
         for size in PAGE_SIZES {
@@ -55,9 +55,9 @@ impl Meta {
             }
         }
         newest.ok_or(match u32_at(&page, HEADER) {
-            MAGIC => BoltReadError::Damaged { page: 0, what: "and page 1 have wrong checksums or another version".to_owned() },
-            magic if magic == MAGIC.swap_bytes() => BoltReadError::Foreign("a machine with another byte order wrote it"),
-            _ => BoltReadError::Foreign("it does not begin like one"),
+            MAGIC => BoltReadError::Damaged { page: 0, what: "and page 1 have an invalid checksum or an unsupported version".to_owned() },
+            magic if magic == MAGIC.swap_bytes() => BoltReadError::Foreign("unsupported byte order"),
+            _ => BoltReadError::Foreign("invalid magic number"),
         })
     }
 
@@ -74,9 +74,9 @@ impl Meta {
         })
     }
 
-    /// As a page of its own.
+    /// Encodes a full meta page.
     pub(super) fn encode(&self) -> Vec<u8> {
-        // Go finds its place by the transaction's number.
+        // bbolt derives the page ID from the transaction ID.
         let mut page = Kind::Meta.header(self.transaction % 2, 0, 0).to_vec();
         for number in [MAGIC, VERSION, self.page_bytes, 0] {
             page.extend(number.to_le_bytes());
@@ -91,7 +91,6 @@ impl Meta {
     }
 }
 
-/// FNV-64a.
 fn fnv(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
@@ -118,6 +117,6 @@ mod tests {
         file[HEADER + 20] ^= 1;
         assert_eq!(found(&file), None);
         file[4096 + HEADER + 20] ^= 1;
-        assert_eq!(found(&file), Some(newer), "the second is found without the first");
+        assert_eq!(found(&file), Some(newer), "the second meta page is found even if the first is corrupt");
     }
 }

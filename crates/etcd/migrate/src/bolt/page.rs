@@ -1,10 +1,10 @@
 //! The byte layout of pages.
 
-/// The length of a page's header, and of each element behind it.
+/// Size of a page header, which is followed by the element array.
 pub(super) const HEADER: usize = 16;
 pub(super) const ELEMENT: usize = 16;
 
-/// The flag of a row that is a bucket.
+/// Flag of a leaf element whose value is a bucket.
 pub(super) const BUCKET: u32 = 1;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,7 +35,6 @@ impl Kind {
     }
 }
 
-/// The header of a page.
 pub(super) struct Header {
     pub(super) id: u64,
     pub(super) kind: Option<Kind>,

@@ -7,10 +7,10 @@ use super::rows::{Row, RowReader, Value};
 use super::source::ReadAt;
 use bytes::Bytes;
 
-/// How much is read of a page at first. Of longer ones, which hold a few large rows, the rest is read row by row.
+/// Maximum size of the initial read of a page. Longer pages hold a few large rows, which are read on demand.
 const HEAD_BYTES: u64 = 64 << 10;
 
-/// The first pages: both meta pages.
+/// Pages 0 and 1 are the meta pages.
 const FIRST: u64 = 2;
 
 /// A bbolt file: a closed database or a snapshot. Bytes after its last page are ignored.
@@ -28,66 +28,64 @@ pub struct Bucket {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Root {
-    /// A page.
     Page(u64),
-    /// A leaf within a row, which is on this page.
+    /// A leaf embedded in a row of `parent_page`.
     Inline { within: u64, leaf: Bytes },
 }
 
 /// A page, which may be only partly read.
 #[derive(Debug)]
 pub(super) struct Page {
-    /// Its number; of a leaf within a row, that of the page with the row.
+    /// The page ID. For an inline leaf, the ID of the containing page.
     pub(super) id: u64,
     pub(super) kind: Kind,
     pub(super) count: usize,
-    /// The number of its bytes, with overflow.
+    /// Size in bytes, including overflow pages.
     length: u64,
-    /// The first of them.
+    /// The prefix of the page that is in memory.
     head: Bytes,
-    /// Where it is in the file.
+    /// Offset of the page in the file.
     offset: u64,
 }
 
 impl<S: ReadAt> BoltFile<S> {
-    /// Finds out where everything is, and whether all of the file is there.
+    /// Reads the meta pages and checks that the file is not truncated.
     pub fn open(source: S) -> Result<BoltFile<S>, BoltReadError> {
         let meta = Meta::find(&source)?;
         let found = source.length()?;
         let expected =
-            meta.end.checked_mul(u64::from(meta.page_bytes)).ok_or_else(|| damaged(0, "says that the file has no end"))?;
+            meta.end.checked_mul(u64::from(meta.page_bytes)).ok_or_else(|| damaged(0, "has a page count that overflows the file size"))?;
         if found < expected {
             return Err(BoltReadError::Short { found, expected });
         }
         Ok(BoltFile { source, meta })
     }
 
-    /// The bucket that holds the others.
+    /// Returns the root bucket, which contains all other buckets.
     pub fn root(&self) -> Bucket {
         Bucket { root: Root::Page(self.meta.root) }
     }
 
-    /// How many bytes the pages have together. A snapshot has a checksum behind them.
+    /// Returns the total size of the pages, which excludes a snapshot's trailing checksum.
     pub fn content_bytes(&self) -> u64 {
         self.meta.end * u64::from(self.meta.page_bytes)
     }
 
-    /// Where the bytes come from.
     pub fn source(&self) -> &S {
         &self.source
     }
 
-    /// The rows of a bucket, in order.
+    /// Iterates over the rows of a bucket in key order.
     pub fn rows(&self, bucket: &Bucket) -> RowReader<'_, S> {
         RowReader::new(self, bucket.clone())
     }
 
-    /// The last row of a bucket.
+    /// Returns the last row of a bucket.
     pub fn last(&self, bucket: &Bucket) -> Result<Option<Row>, BoltReadError> {
         self.rows(bucket).last()
     }
 
-    /// A bucket of the root.
+    /// Looks up a top-level bucket.
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket>, BoltReadError> {
         let mut rows = self.rows(&self.root());
         while let Some(row) = rows.next()? {
@@ -102,7 +100,7 @@ impl<S: ReadAt> BoltFile<S> {
 
     pub(super) fn page(&self, id: u64) -> Result<Page, BoltReadError> {
         if !(FIRST..self.meta.end).contains(&id) {
-            return Err(damaged(id, format!("is not among the {} in use, but is referred to", self.meta.end)));
+            return Err(damaged(id, format!("is out of range (page count {})", self.meta.end)));
         }
         let page_bytes = u64::from(self.meta.page_bytes);
         let offset = id * page_bytes;
@@ -111,10 +109,10 @@ impl<S: ReadAt> BoltFile<S> {
         let header = Header::decode(&head);
         let pages = u64::from(header.overflow) + 1;
         if header.id != id {
-            return Err(damaged(id, format!("says that it is page {}", header.id)));
+            return Err(damaged(id, format!("has page ID {} in its header", header.id)));
         }
         if pages > self.meta.end - id {
-            return Err(damaged(id, format!("goes on for {pages} pages, behind the last one")));
+            return Err(damaged(id, format!("spans {pages} pages, past the end of the file")));
         }
         let length = pages * page_bytes;
         if length > page_bytes {
@@ -124,10 +122,10 @@ impl<S: ReadAt> BoltFile<S> {
         Page::new(id, &header, head.into(), length, offset)
     }
 
-    /// So many bytes of a page.
+    /// Reads `length` bytes at offset `start` within the page.
     pub(super) fn bytes(&self, page: &Page, from: u64, length: u64) -> Result<Bytes, BoltReadError> {
         let Some(end) = from.checked_add(length).filter(|&end| end <= page.length) else {
-            return Err(damaged(page.id, "has a row that goes beyond its end"));
+            return Err(damaged(page.id, "has a row that extends past the end of the page"));
         };
         if end <= page.head.len() as u64 {
             return Ok(page.head.slice(from as usize..end as usize));
@@ -141,22 +139,22 @@ impl<S: ReadAt> BoltFile<S> {
 impl Page {
     fn new(id: u64, header: &Header, head: Bytes, length: u64, offset: u64) -> Result<Page, BoltReadError> {
         let Some(kind @ (Kind::Branch | Kind::Leaf)) = header.kind else {
-            return Err(damaged(id, "should have rows or refer to others, but is of another kind"));
+            return Err(damaged(id, "is neither a leaf nor a branch"));
         };
         if (HEADER + ELEMENT * header.count) as u64 > length {
-            return Err(damaged(id, format!("says that it has {} rows, for which it is too short", header.count)));
+            return Err(damaged(id, format!("is too short for its {} elements", header.count)));
         }
         Ok(Page { id, kind, count: header.count, length, head, offset })
     }
 
-    /// The only leaf of a small bucket, which is within a row of page `within`.
+    /// Parses the leaf of an inline bucket stored on `parent_page`.
     pub(super) fn inline(within: u64, leaf: Bytes) -> Result<Page, BoltReadError> {
         if leaf.len() < HEADER {
-            return Err(damaged(within, "has a bucket without a page"));
+            return Err(damaged(within, "has a truncated inline bucket"));
         }
         let header = Header::decode(&leaf);
         if header.kind != Some(Kind::Leaf) {
-            return Err(damaged(within, "has a small bucket whose page is no leaf"));
+            return Err(damaged(within, "has an inline bucket that is not a leaf"));
         }
         let length = leaf.len() as u64;
         Page::new(within, &header, leaf, length, 0)

@@ -1,8 +1,8 @@
-//! The rows of a bucket, in order.
+//! Iterates over the rows of a bucket in key order.
 //!
-//! What is checked on the way is what `bbolt check` checks: the keys of a page ascend, and are not below the key by which the page was found nor
-//! beyond the next one. So no page can be met twice, but for a branch that refers to itself or to one above it by its first key: of
-//! those the depth tells.
+//! The traversal makes the same checks as `bbolt check`: keys within a page ascend, and lie between the page's branch key in its
+//! parent and the next branch key. A page can therefore be visited twice only if a branch's first element points to itself or to
+//! an ancestor. The depth limit detects that case.
 
 use super::error::{BoltReadError, damaged};
 use super::page::{BUCKET, ELEMENT, HEADER, Kind, u32_at, u64_at};
@@ -10,27 +10,23 @@ use super::reader::{BoltFile, Bucket, Page, Root};
 use super::source::ReadAt;
 use bytes::Bytes;
 
-/// No tree is that high: each branch has at least two pages below it.
+/// Maximum tree depth. A valid tree cannot reach it, because every branch has at least two children.
 const MAX_DEPTH: usize = 64;
 
-/// The header of a bucket in a row.
 const BUCKET_HEADER: usize = 16;
 
-/// A row.
+/// A key-value pair in a bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Row {
-    /// Its key, which is never empty.
+    /// Never empty.
     pub key: Bytes,
-    /// What is there.
     pub value: Value,
 }
 
 /// The value of a row: bytes or a nested bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Value {
-    /// Bytes.
     Bytes(Bytes),
-    /// More rows.
     Bucket(Bucket),
 }
 
@@ -38,11 +34,11 @@ pub enum Value {
 #[derive(Debug)]
 pub struct RowReader<'a, S> {
     file: &'a BoltFile<S>,
-    /// The bucket, until it is begun.
+    /// The bucket's root, until iteration starts.
     begin: Option<Root>,
-    /// The pages from the root to where we are.
+    /// The pages from the root to the current position.
     path: Vec<PageCursor>,
-    /// The key before the next row.
+    /// The key of the previous row.
     last: Option<Bytes>,
 }
 
@@ -51,11 +47,11 @@ pub struct RowReader<'a, S> {
 struct PageCursor {
     page: Page,
     elements: Bytes,
-    /// The next element.
+    /// Index of the next element.
     next: usize,
-    /// The key of the last one.
+    /// Key of the previous element.
     last: Option<Bytes>,
-    /// Where the next page begins, if there is one.
+    /// Exclusive upper bound of this page's keys: the branch key of the next page, if any.
     until: Option<Bytes>,
 }
 
@@ -64,8 +60,8 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         RowReader { file, begin: Some(bucket.root), path: Vec::new(), last: None }
     }
 
-    /// The next row; `None` after the last. After an error there is nothing more to be had.
-    #[expect(clippy::should_implement_trait, reason = "errors are met with `?`, and end it")]
+    /// Returns the next row, or `None` at the end. The reader must not be used after an error.
+    #[expect(clippy::should_implement_trait, reason = "iteration is fallible, and callers stop at the first error with `?`")]
     pub fn next(&mut self) -> Result<Option<Row>, BoltReadError> {
         self.begin()?;
         while let Some(level) = self.path.last_mut() {
@@ -83,7 +79,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         Ok(None)
     }
 
-    /// The last of all rows, without those before it.
+    /// Seeks directly to the last row.
     pub(super) fn last(mut self) -> Result<Option<Row>, BoltReadError> {
         self.begin()?;
         while let Some(level) = self.path.last() {
@@ -96,7 +92,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         Ok(None)
     }
 
-    /// Goes to the root, if that was not done.
+    /// Loads the root page on the first call.
     fn begin(&mut self) -> Result<(), BoltReadError> {
         match self.begin.take() {
             Some(Root::Page(page)) => self.enter(page, None, None)?,
@@ -107,7 +103,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     }
 
     fn row(&mut self, element: usize) -> Result<Row, BoltReadError> {
-        let level = self.path.last().expect("a row is on a page");
+        let level = self.path.last().expect("the path is not empty");
         let (flags, key_bytes, value_bytes) =
             (u32_at(&level.elements, element), u32_at(&level.elements, element + 8), u32_at(&level.elements, element + 12));
         let from = level.place(element, u32_at(&level.elements, element + 4))?;
@@ -115,10 +111,10 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         let key = value.split_to(key_bytes as usize);
         let page = level.page.id;
         if key.is_empty() {
-            return Err(damaged(page, "has a row without a key"));
+            return Err(damaged(page, "has a row with an empty key"));
         }
         if self.last.as_ref().is_some_and(|last| *last >= key) || level.until.as_ref().is_some_and(|until| key >= *until) {
-            return Err(damaged(page, "has rows that are not in order"));
+            return Err(damaged(page, "has keys out of order"));
         }
         self.last = Some(key.clone());
         let value = if flags & BUCKET == 0 { Value::Bytes(value) } else { Value::Bucket(bucket(page, value)?) };
@@ -126,27 +122,27 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     }
 
     fn descend(&mut self, element: usize) -> Result<(), BoltReadError> {
-        let level = self.path.last().expect("a branch is a page");
+        let level = self.path.last().expect("the path is not empty");
         let key = level.branch_key(self.file, element)?;
         let next = element + ELEMENT;
         let until = if next < level.elements.len() { Some(level.branch_key(self.file, next)?) } else { level.until.clone() };
         let in_order = level.last.as_ref().is_none_or(|last| *last < key) && until.as_ref().is_none_or(|until| key < *until);
         if !in_order {
-            return Err(damaged(level.page.id, "refers to other pages out of order"));
+            return Err(damaged(level.page.id, "has branch keys out of order"));
         }
         let page = u64_at(&level.elements, element + 8);
-        self.path.last_mut().expect("it is still there").last = Some(key.clone());
+        self.path.last_mut().expect("the path is not empty").last = Some(key.clone());
         self.enter(page, Some(key), until)
     }
 
     fn enter(&mut self, page: u64, from: Option<Bytes>, until: Option<Bytes>) -> Result<(), BoltReadError> {
         if self.path.len() == MAX_DEPTH {
-            return Err(damaged(page, "is below itself"));
+            return Err(damaged(page, "is part of a cycle"));
         }
         self.push(self.file.page(page)?, from, until)
     }
 
-    /// `from`: the key by which the page was found; that of a bucket's root is none.
+    /// `lower_bound` is the page's branch key in its parent, or `None` for a bucket's root.
     fn push(&mut self, page: Page, from: Option<Bytes>, until: Option<Bytes>) -> Result<(), BoltReadError> {
         if page.count == 0 && (from.is_some() || page.kind == Kind::Branch) {
             return Err(damaged(page.id, "is empty"));
@@ -159,7 +155,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
                 _ => level.leaf_key(self.file, 0)?,
             };
             if first < from {
-                return Err(damaged(level.page.id, "begins before the key by which it was found"));
+                return Err(damaged(level.page.id, "has a key below its parent's branch key"));
             }
         }
         self.path.push(level);
@@ -168,11 +164,11 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
 }
 
 impl PageCursor {
-    /// Where in the page an element's bytes are.
+    /// Returns the offset of an element's data within the page.
     fn place(&self, element: usize, relative: u32) -> Result<u64, BoltReadError> {
         let place = (HEADER + element) as u64 + u64::from(relative);
         if place < (HEADER + self.elements.len()) as u64 {
-            return Err(damaged(self.page.id, "has a row where its header is"));
+            return Err(damaged(self.page.id, "has a row that overlaps the element headers"));
         }
         Ok(place)
     }
@@ -190,7 +186,7 @@ impl PageCursor {
 
 fn bucket(page: u64, mut value: Bytes) -> Result<Bucket, BoltReadError> {
     if value.len() < BUCKET_HEADER {
-        return Err(damaged(page, "has a bucket that does not say where it is"));
+        return Err(damaged(page, "has a truncated bucket header"));
     }
     let root = match u64_at(&value, 0) {
         0 => Root::Inline { within: page, leaf: value.split_off(BUCKET_HEADER) },

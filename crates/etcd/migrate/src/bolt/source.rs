@@ -6,10 +6,10 @@ use std::os::unix::fs::FileExt;
 
 /// A source of bytes that can be read at any offset.
 pub trait ReadAt {
-    /// Fills the buffer with what is at `offset`; an error if there is less.
+    /// Fills `buffer` with the bytes at `offset`. Fails on a short read.
     fn read_exact_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
 
-    /// How many bytes there are.
+    /// Returns the total size in bytes.
     fn length(&self) -> io::Result<u64>;
 }
 

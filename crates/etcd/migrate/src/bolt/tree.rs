@@ -1,17 +1,17 @@
-//! Builds the tree of a bucket. Rows arrive in order, and full pages are written out.
+//! Builds the B+ tree of a bucket from sorted rows, writing pages as they fill up.
 //!
 //! ```text
-//!   row ──▶ leaf ── full ──▶ branch ── full ──▶ held back ── next one full ──▶ branch above …
+//!   row ──▶ leaf ── full ──▶ branch ── full ──▶ buffered ── next branch full ──▶ parent branch …
 //! ```
 //!
-//! Go merges a page that has become small with one beside it, and panics if there is none below the same branch (node.go: rebalance). So
-//! each branch refers to two pages at least: the last full one is held back, to share with the one after it.
+//! bbolt merges an underfull page with a sibling, and panics if there is none (node.go: rebalance). Every branch therefore needs
+//! at least two children, so the last full branch is buffered in case it has to give a child to its successor.
 
 use super::page::{ELEMENT, HEADER, Kind};
 use super::writer::{PAGE_BYTES, PageWriter};
 use std::io::{self, Write};
 
-/// A branch has so many pages below it before it is full, however long their keys are. It can give one away.
+/// Minimum number of children of a full branch, regardless of key size, so that it can give one to its successor.
 const MIN_CHILDREN: usize = 3;
 
 /// Collects the rows of one page.
@@ -24,7 +24,7 @@ pub(super) struct PageBuilder {
 struct PageItem {
     key_bytes: usize,
     value_bytes: usize,
-    /// Of a row its flags, of a branch's element the page.
+    /// The flags of a leaf element, or the child page ID of a branch element.
     tag: u64,
 }
 
@@ -47,27 +47,26 @@ impl PageBuilder {
         &self.data[..self.items[0].key_bytes]
     }
 
-    /// Takes the last element away.
+    /// Removes the last element.
     fn pop(&mut self) -> (Vec<u8>, u64) {
         let item = self.items.pop().expect("a full page has elements");
         let key = self.data.split_off(self.data.len() - item.key_bytes - item.value_bytes);
         (key, item.tag)
     }
 
-    /// Puts an element before the others.
     fn unshift(&mut self, key: &[u8], tag: u64) {
         self.items.insert(0, PageItem { key_bytes: key.len(), value_bytes: 0, tag });
         self.data.splice(..0, key.iter().copied());
     }
 
-    /// The page, without what fills it up.
+    /// Encodes the page without padding.
     pub(super) fn encode(&self, kind: Kind, id: u64) -> Vec<u8> {
-        let count = u16::try_from(self.items.len()).expect("a page is full long before");
-        let overflow = u32::try_from(self.bytes().div_ceil(PAGE_BYTES) - 1).expect("rows are not that long");
+        let count = u16::try_from(self.items.len()).expect("element count fits in u16");
+        let overflow = u32::try_from(self.bytes().div_ceil(PAGE_BYTES) - 1).expect("overflow count fits in u32");
         let mut page = kind.header(id, count, overflow).to_vec();
         let mut place = HEADER + ELEMENT * self.items.len();
         for (number, item) in self.items.iter().enumerate() {
-            let small = |number: usize| u32::try_from(number).expect("rows are not that long").to_le_bytes();
+            let small = |number: usize| u32::try_from(number).expect("row size fits in u32").to_le_bytes();
             let relative = small(place - HEADER - ELEMENT * number);
             let element = if kind == Kind::Leaf {
                 [small(item.tag as usize), relative, small(item.key_bytes), small(item.value_bytes)]
@@ -87,22 +86,21 @@ impl PageBuilder {
 #[derive(Default)]
 pub(super) struct BucketBuilder {
     leaf: PageBuilder,
-    /// Branches, the lowest first.
+    /// Branch levels, from the bottom up.
     levels: Vec<TreeLevel>,
     last: Vec<u8>,
 }
 
 #[derive(Default)]
 struct TreeLevel {
-    /// Full, and held back.
+    /// The last full branch, which has not been written yet.
     full: Option<PageBuilder>,
     filling: PageBuilder,
 }
 
 impl BucketBuilder {
-    /// Adds a row.
     pub(super) fn add<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], value: &[u8], flags: u32) -> io::Result<()> {
-        assert!(self.last[..] < *key, "rows come in order");
+        assert!(self.last[..] < *key, "keys must be added in ascending order");
         self.last.clear();
         self.last.extend_from_slice(key);
         if !self.leaf.items.is_empty() && !self.leaf.has_room_for(key.len() + value.len()) {
@@ -112,13 +110,13 @@ impl BucketBuilder {
         Ok(())
     }
 
-    /// The only leaf, if it is short enough to be within a row (bucket.go: inlineable).
+    /// Returns the encoded leaf if the bucket is small enough to be inlined (bucket.go: inlineable).
     pub(super) fn inline(&self) -> Option<Vec<u8>> {
         let small = self.levels.is_empty() && self.leaf.bytes() <= PAGE_BYTES / 4;
         small.then(|| self.leaf.encode(Kind::Leaf, 0))
     }
 
-    /// Writes what is left; returns the root.
+    /// Writes the remaining pages and returns the root page ID.
     pub(super) fn end<W: Write>(mut self, pages: &mut PageWriter<W>) -> io::Result<u64> {
         if self.levels.is_empty() {
             return pages.write(&self.leaf, Kind::Leaf);
@@ -128,7 +126,7 @@ impl BucketBuilder {
         loop {
             let TreeLevel { full, mut filling } = std::mem::take(&mut self.levels[depth]);
             let Some(mut full) = full else {
-                // Nothing of this level went up, so it is the highest.
+                // No branch at this level was written, so this is the top level.
                 return if filling.items.len() == 1 { Ok(filling.items[0].tag) } else { pages.write(&filling, Kind::Branch) };
             };
             if filling.items.len() == 1 {
@@ -153,7 +151,7 @@ impl BucketBuilder {
         self.refer(pages, branch.first_key(), page, depth + 1)
     }
 
-    /// Lets a branch refer to a page.
+    /// Adds a child page to the current branch at `depth`.
     fn refer<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], page: u64, depth: usize) -> io::Result<()> {
         if self.levels.len() == depth {
             self.levels.push(TreeLevel::default());

@@ -1,21 +1,20 @@
 //! Writes a new bbolt file sequentially.
 //!
-//! Its first pages depend on all the others. Where the output cannot seek, the same rows are written twice: into nothing, to learn the
-//! [`FileLayout`], and then [with that](Writer::with_layout).
+//! The header pages (meta and freelist) depend on the rest of the file. If the output cannot seek, write the rows twice: to a
+//! sink to compute the [`FileLayout`], and then through [`Writer::with_layout`].
 
 use super::meta::Meta;
 use super::page::{BUCKET, Kind};
 use super::tree::{BucketBuilder, PageBuilder};
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 
-/// The size of the pages that are written. Go takes the system's for its own files, and reads any.
+/// Page size of written files. bbolt creates files with the OS page size, but reads any size.
 pub const PAGE_BYTES: usize = 4096;
 
-/// Where the freelist is: behind both meta pages, as in a file that Go has just made. It is empty.
+/// The empty freelist follows the two meta pages, as in a new bbolt file.
 const FREELIST: u64 = 2;
 const FIRST_FREE: u64 = 3;
 
-/// How much is written at a time.
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// Writes a file that Go's bbolt can open and update.
@@ -27,11 +26,10 @@ pub struct Writer<W: Write> {
     bucket: Option<(Vec<u8>, BucketBuilder)>,
 }
 
-/// What the first pages of a file say of the rest.
+/// The root page and page count, which the meta pages record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FileLayout {
     root: u64,
-    /// The number of pages.
     end: u64,
 }
 
@@ -42,12 +40,12 @@ pub(super) struct PageWriter<W: Write> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins a file where there is nothing. Its first pages are empty until [`Writer::finish`].
+    /// Starts a file in an empty output. The header pages are zeroed until [`Writer::finish`].
     pub fn new(out: W) -> io::Result<Writer<W>> {
         Writer::begin(out, &[0; PAGE_BYTES * FIRST_FREE as usize])
     }
 
-    /// Begins a file with its first pages. The rows must be those that gave this layout.
+    /// Starts a file with its final header pages. The caller must write the same rows that produced `layout`.
     pub fn with_layout(out: W, layout: FileLayout) -> io::Result<Writer<W>> {
         Writer::begin(out, &layout.first_pages())
     }
@@ -58,22 +56,22 @@ impl<W: Write> Writer<W> {
         Ok(Writer { pages: PageWriter { out, next: FIRST_FREE }, root: BucketBuilder::default(), bucket: None })
     }
 
-    /// Begins the next bucket.
+    /// Starts the next bucket.
     pub fn bucket(&mut self, name: &[u8]) -> io::Result<()> {
         self.end_bucket()?;
         self.bucket = Some((name.to_vec(), BucketBuilder::default()));
         Ok(())
     }
 
-    /// Adds a row to the bucket.
+    /// Adds a row to the current bucket.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        let (_, tree) = self.bucket.as_mut().expect("a row is in a bucket");
+        let (_, tree) = self.bucket.as_mut().expect("a bucket has been started");
         tree.add(&mut self.pages, key, value, 0)
     }
 
     fn end_bucket(&mut self) -> io::Result<()> {
         let Some((name, tree)) = self.bucket.take() else { return Ok(()) };
-        // The root page, and a sequence that etcd does not use.
+        // The bucket header: the root page ID, and a sequence number that etcd does not use.
         let mut value = vec![0; 16];
         match tree.inline() {
             Some(leaf) => value.extend(leaf),
@@ -82,7 +80,7 @@ impl<W: Write> Writer<W> {
         self.root.add(&mut self.pages, &name, &value, BUCKET)
     }
 
-    /// Writes what is left, and leaves the first pages as they are.
+    /// Writes the remaining pages without updating the header pages.
     pub fn end(mut self) -> io::Result<(W, FileLayout)> {
         self.end_bucket()?;
         let root = self.root.end(&mut self.pages)?;
@@ -92,7 +90,7 @@ impl<W: Write> Writer<W> {
 }
 
 impl<W: Write + Seek> Writer<W> {
-    /// Writes what is left, and at last the first pages, without which it is no file of bbolt's. Syncs nothing.
+    /// Writes the remaining pages and then the header pages, which make the file valid. Does not fsync.
     pub fn finish(self) -> io::Result<W> {
         let (mut out, layout) = self.end()?;
         out.seek(SeekFrom::Start(0))?;
@@ -102,7 +100,7 @@ impl<W: Write + Seek> Writer<W> {
 }
 
 impl FileLayout {
-    /// The length of the file.
+    /// Returns the file size.
     pub fn bytes(self) -> u64 {
         self.end * PAGE_BYTES as u64
     }
@@ -117,7 +115,7 @@ impl FileLayout {
 }
 
 impl<W: Write> PageWriter<W> {
-    /// Writes a page; returns its number.
+    /// Writes a page and returns its ID.
     pub(super) fn write(&mut self, node: &PageBuilder, kind: Kind) -> io::Result<u64> {
         let id = self.next;
         let page = node.encode(kind, id);

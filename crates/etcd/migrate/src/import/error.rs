@@ -7,54 +7,43 @@ use std::io;
 use std::path::PathBuf;
 use storage::Fault;
 
-/// An error from importing a Go member's folder.
+/// An error from importing a Go etcd data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
-    /// It runs.
     #[error("a Go etcd member is running on {}; stop it first", .0.display())]
     Running(PathBuf),
-    /// Its log is elsewhere.
     #[error(
-        "{} holds the data of Go etcd, which Quorate takes over only if the log is in it, too: move the files of --wal-dir to {}/member/wal and \
-         start once without that flag", .0.display(), .0.display()
+        "cannot import the Go etcd data in {} with a separate WAL directory: move the files from --wal-dir to \
+         {}/member/wal, and start once without that flag", .0.display(), .0.display()
     )]
     LogApart(PathBuf),
-    /// Its keys cannot be used.
     #[error(transparent)]
     Keys(#[from] GoFileError),
-    /// Its log cannot be used.
-    #[error("the log in {}: {what}", .path.display())]
+    #[error("invalid WAL in {}: {what}", .path.display())]
     Log {
-        /// The folder, or one of its files.
+        /// The WAL directory or one of its segments.
         path: PathBuf,
-        /// What is wrong.
         what: String,
     },
-    /// Something in it is not built here, or its parts do not fit together.
-    #[error("{} cannot be taken over from Go etcd: {what}", .folder.display())]
+    /// The data is inconsistent or uses an unsupported feature.
+    #[error("cannot import Go etcd data from {}: {what}", .folder.display())]
     Unfit {
-        /// The data folder.
         folder: PathBuf,
-        /// What.
         what: String,
     },
-    /// A newer etcd wrote it.
+    /// The data was written by an unsupported, newer etcd.
     #[error(transparent)]
     Version(#[from] UnsupportedVersion),
-    /// The new member cannot be made.
+    /// Creating the new member's storage failed.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The new member cannot be written.
+    /// Writing the new member's data failed.
     #[error(transparent)]
     Receive(#[from] ReceiveError),
-    /// The disk failed.
     #[error("could not {what} {}: {source}", .path.display())]
     Disk {
-        /// What was tried.
         what: &'static str,
-        /// With what.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
 }

@@ -1,6 +1,7 @@
-//! The membership of a Go member's cluster at the time its keys were last written.
+//! Reconstructs a Go etcd member's view of the membership at the applied index of its database.
 //!
-//! Up to 3.5 only the old store has all that is known of them, and that is on disk as of the newest `*.snap`. What came after it is in the log.
+//! Up to 3.5, only the v2 store has the complete membership. It is persisted in the newest `*.snap` file, and later changes are
+//! in the WAL.
 
 use super::ImportError;
 use super::wal::GoLogSummary;
@@ -12,7 +13,8 @@ use keyspace::{Command, Keyspace, MemoryValues, SnapshotHead, row};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Puts the members as of `contents.applied` into `contents`. `is_exact`: those that the keys' file has are of that moment, and have to be the same.
+/// Stores the membership as of `contents.applied` in `contents`. If `is_exact`, the database's member list is from the same index
+/// and must match.
 pub(super) fn complete(
     contents: &mut BackendStateWithoutKeys,
     folder: &Path,
@@ -25,21 +27,21 @@ pub(super) fn complete(
     let to = contents.applied.index;
     if from > to {
         return Err(unfit(format!(
-            "a snapshot of entry {from} had just come from another member, but the keys are those of entry {to}; start Go etcd once more, and \
-             stop it when it is healthy"
+            "a snapshot at index {from} was received from a peer, but the database is still at index {to}; start Go etcd \
+             again, and stop it once it is healthy"
         )));
     }
     if log.position(from).is_none() {
-        return Err(unfit(format!("nothing says who was in the cluster: the log begins after entry {}", log.base())));
+        return Err(unfit(format!("cannot determine the membership: no snapshot reaches the start of the WAL, after entry {}", log.base())));
     }
-    let mut machine = machine(&before).map_err(|error| unfit(format!("its members: {error}")))?;
+    let mut machine = machine(&before).map_err(|error| unfit(format!("invalid membership: {error}")))?;
     if from < to {
         log.entries(from + 1..=to, |entry| {
             let command = match codec::decode(&entry) {
                 Ok(decoded) => decoded.command,
-                // What is not built here, and whose effect is in the keys.
+                // An unsupported command whose effect is already in the database.
                 Err(Malformed::Unsupported(_)) => None,
-                Err(why) => return Err(unfit(format!("entry {} of its log: {why}", entry.position))),
+                Err(why) => return Err(unfit(format!("cannot decode WAL entry {}: {why}", entry.position))),
             };
             match command {
                 Some(change @ (Command::Member(_) | Command::MemberAttributes { .. } | Command::ClusterVersion(_))) => {
@@ -55,7 +57,7 @@ pub(super) fn complete(
     let in_keys: SmallSet<u64> = contents.members.keys().copied().collect();
     if is_exact && in_keys != ids {
         let list = |ids: &SmallSet<u64>| ids.iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(", ");
-        return Err(unfit(format!("its log says that the members are {}, and its keys say {}", list(&ids), list(&in_keys))));
+        return Err(unfit(format!("membership mismatch: the WAL has {}, but the database has {}", list(&ids), list(&in_keys))));
     }
     contents.members = members.into_iter().map(|member| (member.id, member)).collect();
     contents.cluster_version = machine.status().cluster_version;
@@ -65,7 +67,7 @@ pub(super) fn complete(
     Ok(())
 }
 
-/// What the newest `*.snap` says that the log knows of; nobody, before the first.
+/// Returns the membership in the newest `*.snap` file that the WAL records, or an empty membership if there is none.
 fn newest(folder: &Path, log: &GoLogSummary) -> Result<Membership, ImportError> {
     let disk = |path: &Path| {
         let path = path.to_owned();
@@ -78,12 +80,12 @@ fn newest(folder: &Path, log: &GoLogSummary) -> Result<Membership, ImportError> 
             paths.push(path);
         }
     }
-    // Their names begin with the term.
+    // File names start with the term, so this sorts the newest first.
     paths.sort_unstable_by(|a, b| b.cmp(a));
     for path in paths {
         let found = membership(fs::read(&path).map_err(disk(&path))?.into());
         let found = found.map_err(|why| ImportError::Unfit { folder: path.clone(), what: why.to_string() })?;
-        // One that was written when the member died counts for nothing (etcd: ValidSnapshotEntries).
+        // Ignore snapshot files orphaned by a crash (etcd: ValidSnapshotEntries).
         if log.snapshots.contains(&found.position) && found.position.index <= log.promise.committed {
             return Ok(found);
         }
@@ -91,7 +93,7 @@ fn newest(folder: &Path, log: &GoLogSummary) -> Result<Membership, ImportError> 
     Ok(Membership::default())
 }
 
-/// A machine that knows the members, and no keys.
+/// Creates a keyspace with this membership and no keys.
 fn machine(known: &Membership) -> Result<Keyspace<MemoryValues>, RestoreError> {
     let mut head = SnapshotHead::new(known.position, 1, -1, SmallSet::new());
     head.members = known.members.values().cloned().collect();

@@ -1,4 +1,4 @@
-//! Import tests on Go data folders that are built here record by record.
+//! Import tests on synthetic Go etcd data directories.
 
 use super::*;
 use crate::bolt::Writer;
@@ -10,7 +10,7 @@ use std::fs;
 const MEMBER: NodeId = NodeId(0x909a_9b12_f2c0_18a1);
 const CLUSTER: u64 = 0xc04d_c330_3957_9536;
 
-/// The log of a member of 3.6.14. Up to 3.5 entries 3 and 4 are requests of v2; 3.6 writes `cluster_member_attr_set` (1301) and
+/// The log of an etcd 3.6.14 member. Up to 3.5, entries 3 and 4 are v2 requests; 3.6 writes `cluster_member_attr_set` (1301) and
 /// `cluster_version_set` (1300).
 const ENTRIES: [(u64, EntryKind, &[u8]); 5] = [
     (
@@ -30,8 +30,8 @@ const ENTRIES: [(u64, EntryKind, &[u8]); 5] = [
     (2, EntryKind::Command, b"\x22\x08\x0a\x03key\x12\x010\xa2\x06\x0a\x08\x88\xd4\xce\x93\xbe\xd3\xe8\xd0\x18"),
 ];
 
-/// Its keys as of the last entry. `meta` has `storageVersion` since 3.6, and `cluster` holds `downgrade` once an operator has
-/// requested one.
+/// The database after applying `ENTRIES`. `meta` has `storageVersion` since 3.6, and `cluster` has `downgrade` once an operator
+/// has requested one.
 fn buckets() -> Vec<EncodedBucket> {
     let row = |key: &[u8], value: &[u8]| (key.to_vec(), value.to_vec());
     let member = br#"{"id":10419811193559455905,"peerURLs":["http://127.0.0.1:12203"],"name":"m1","clientURLs":["http://127.0.0.1:12202"]}"#;
@@ -58,43 +58,43 @@ fn buckets() -> Vec<EncodedBucket> {
     buckets.into_iter().map(|(name, rows)| EncodedBucket { name, rows }).collect()
 }
 
-/// Writes it. `restored`: keys were there before the first command, as `snapshot restore` leaves it.
+/// Writes the data directory. With `restored`, the keys predate the first command, as after `snapshot restore`.
 fn write(folder: &Path, restored: bool) {
     let [wal, snap] = ["member/wal", "member/snap"].map(|name| folder.join(name));
-    [&wal, &snap].into_iter().for_each(|folder| fs::create_dir_all(folder).expect("a folder"));
-    let segment = File::create(wal.join("0000000000000000-0000000000000000.wal")).expect("a file");
-    let mut segment = WalSegmentWriter::new(segment, MEMBER, CLUSTER).expect("a segment");
+    [&wal, &snap].into_iter().for_each(|folder| fs::create_dir_all(folder).expect("create directory"));
+    let segment = File::create(wal.join("0000000000000000-0000000000000000.wal")).expect("create segment file");
+    let mut segment = WalSegmentWriter::new(segment, MEMBER, CLUSTER).expect("start segment");
     for (index, (term, kind, data)) in (1..).zip(ENTRIES) {
         let entry = Entry { position: Position::new(term, index), kind, data: data.into() };
-        segment.write(&Record::Entry(entry)).expect("an entry");
+        segment.write(&Record::Entry(entry)).expect("write entry");
         let promise = Promise { epoch: term, current: 0, vote: Some(MEMBER), committed: index };
-        segment.write(&Record::State(promise)).expect("a promise");
+        segment.write(&Record::State(promise)).expect("write hard state");
         if restored && index == 1 {
-            segment.write(&Record::Snapshot(Position::new(term, index))).expect("a snapshot's name");
+            segment.write(&Record::Snapshot(Position::new(term, index))).expect("write snapshot record");
         }
     }
     write_db(folder, buckets());
 }
 
 fn write_db(data_dir: &Path, buckets: Vec<EncodedBucket>) {
-    let mut file = Writer::new(File::create(data_dir.join("member/snap/db")).expect("a file")).expect("a file");
+    let mut file = Writer::new(File::create(data_dir.join("member/snap/db")).expect("create database file")).expect("create writer");
     for EncodedBucket { name, rows } in buckets {
-        file.bucket(name.as_bytes()).expect("a bucket");
-        rows.iter().for_each(|(key, value)| file.put(key, value).expect("a row"));
+        file.bucket(name.as_bytes()).expect("start bucket");
+        rows.iter().for_each(|(key, value)| file.put(key, value).expect("write row"));
     }
-    file.finish().expect("a file");
+    file.finish().expect("finish database");
 }
 
 #[test]
 fn a_member_of_etcd_3_6_goes_on_with_all_that_it_had() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("create temp dir");
     write(root.path(), false);
-    let (identity, applied, last) = make(root.path()).expect("a member");
+    let (identity, applied, last) = make(root.path()).expect("import member");
     assert_eq!((identity, applied, last), (Identity::of(CLUSTER, MEMBER), Position::new(2, 5), Position::new(2, 5)));
 
     let new = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
     let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default());
-    let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("a member's folder") };
+    let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("expected member data") };
     assert_eq!(store.log.base(), Position::ZERO);
     let machine = store.machine;
     let member = keyspace::Member {
@@ -111,12 +111,12 @@ fn a_member_of_etcd_3_6_goes_on_with_all_that_it_had() {
 
 #[test]
 fn who_joins_a_restored_member_gets_what_was_restored() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("create temp dir");
     write(root.path(), true);
-    make(root.path()).expect("a member");
+    make(root.path()).expect("import member");
     let new = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
     let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default());
-    let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("a member's folder") };
+    let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("expected member data") };
     // A follower that lacks entry 1 gets a snapshot, which contains the keys.
     assert_eq!(store.log.base(), Position::new(1, 1));
 }

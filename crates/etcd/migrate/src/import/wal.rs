@@ -1,7 +1,7 @@
-//! The log of a Go member, over all its segments.
+//! Reads the WAL of a Go etcd member across all its segments.
 //!
-//! It is read more than once: first for what it comes to, then for entries. An entry that was replaced later is passed over: of two with the
-//! same index only one has the term that counts, and those with the same term are the same (Raft §5.3).
+//! The first pass builds a summary, and later passes read entries. Overwritten entries are skipped by comparing their term with
+//! the final term at that index: entries with the same index and term are identical (Raft §5.3).
 
 use super::ImportError;
 use consensus::{Entry, NodeId, Position, Promise};
@@ -16,13 +16,13 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// A summary of a Go member's log.
 #[derive(Debug)]
 pub(super) struct GoLogSummary {
-    /// In order.
+    /// In sequence order.
     segments: Vec<PathBuf>,
     pub(super) member: NodeId,
     pub(super) cluster: u64,
-    /// The last promise. What it says is committed is in the log.
+    /// The last hard state. Its commit index does not exceed the last entry.
     pub(super) promise: Promise,
-    /// The entries that there were snapshots of.
+    /// Positions of the snapshot records.
     pub(super) snapshots: Vec<Position>,
     history: GoLogTerms,
 }
@@ -30,29 +30,29 @@ pub(super) struct GoLogSummary {
 /// The index range of the log's entries, and their terms.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct GoLogTerms {
-    /// What the entries follow.
+    /// The position that precedes the first entry.
     base: Position,
-    /// (First index of a run, its term), ascending.
+    /// (first index, term) of each run of entries with the same term, in ascending order.
     runs: Vec<(u64, u64)>,
     last: u64,
-    /// Whether anything is known yet.
+    /// Whether `base` has been set.
     begun: bool,
 }
 
 impl GoLogSummary {
-    /// Reads all of it.
+    /// Scans all segments in `dir`.
     pub(super) fn read(folder: &Path) -> Result<GoLogSummary, ImportError> {
         let segments = segments(folder)?;
         let (mut owner, mut promise, mut snapshots) = (None, Promise::default(), Vec::new());
         let mut history = GoLogTerms::default();
-        // A snapshot that came from another member, until entries follow it.
+        // A snapshot received from a peer, which takes effect once entries follow it.
         let mut received: Option<Position> = None;
         each(&segments, |path, record| {
             let senseless = |what: String| ImportError::Log { path: path.to_owned(), what };
             match record {
                 Record::Owner { member, cluster } => {
                     if owner.is_some_and(|owner| owner != (member, cluster)) {
-                        return Err(senseless("it is of another member than the segment before it".to_owned()));
+                        return Err(senseless("the segment belongs to a different member than the previous one".to_owned()));
                     }
                     owner = Some((member, cluster));
                 }
@@ -73,7 +73,7 @@ impl GoLogSummary {
                         history = GoLogTerms::after(received);
                     }
                     if !history.take(position) {
-                        return Err(senseless(format!("entry {position} comes after entry {}", history.last)));
+                        return Err(senseless(format!("entries are missing between index {} and entry {position}", history.last)));
                     }
                 }
             }
@@ -83,37 +83,37 @@ impl GoLogSummary {
             history = GoLogTerms::after(received);
         }
         let lost = |what| ImportError::Log { path: folder.to_owned(), what };
-        let (member, cluster) = owner.ok_or_else(|| lost("it does not say whose it is".to_owned()))?;
+        let (member, cluster) = owner.ok_or_else(|| lost("the metadata record with the member and cluster IDs is missing".to_owned()))?;
         if history.last < promise.committed {
             let (last, committed) = (history.last, promise.committed);
             return Err(lost(format!(
-                "it ends with entry {last}, though entry {committed} was committed: what was synced is lost"
+                "the last index is {last}, but the commit index is {committed}: synced entries were lost"
             )));
         }
-        let last = history.position(history.last).expect("the last entry is there");
+        let last = history.position(history.last).expect("the last entry has a term");
         if promise.epoch < last.epoch {
-            // The vote of that term would have been synced before it was given, so none was.
+            // A vote is synced before it is sent, so the member did not vote in this term.
             promise = Promise { epoch: last.epoch, vote: None, ..promise };
         }
         Ok(GoLogSummary { segments, member, cluster, promise, snapshots, history })
     }
 
-    /// The entry at an index, or what the log begins after; `None` if neither is there.
+    /// Returns the position at `index`, or `None` if it is outside `base..=last`.
     pub(super) fn position(&self, index: u64) -> Option<Position> {
         self.history.position(index)
     }
 
-    /// What the first entry follows.
+    /// Returns the position that precedes the first entry.
     pub(super) fn base(&self) -> Position {
         self.history.base
     }
 
-    /// The last index.
+    /// Returns the last index.
     pub(super) fn last(&self) -> u64 {
         self.history.last
     }
 
-    /// Shows the entries of these indexes, which are there, in order.
+    /// Visits the entries in `indexes` in order. They must all exist.
     pub(super) fn entries(
         &self,
         indexes: RangeInclusive<u64>,
@@ -130,7 +130,7 @@ impl GoLogSummary {
             }
             _ => Ok(()),
         })?;
-        assert!(next > *indexes.end(), "entry {next} was there when the log was read first");
+        assert!(next > *indexes.end(), "entry {next} disappeared after the first pass over the WAL");
         Ok(())
     }
 }
@@ -140,12 +140,12 @@ impl GoLogTerms {
         GoLogTerms { base, runs: Vec::new(), last: base.index, begun: true }
     }
 
-    /// The next entry, or one that replaces what was there. False if some are missing before it.
+    /// Appends an entry, first truncating the log at its index. Returns false if this would leave a gap.
     fn take(&mut self, position: Position) -> bool {
         if !self.begun && position.index == 1 {
             *self = GoLogTerms::after(Position::ZERO);
         }
-        // What is before the first entry of all is not known.
+        // The predecessor of the earliest entry is unknown, so the entry itself becomes the base.
         if !self.begun || position.index <= self.base.index {
             *self = GoLogTerms::after(position);
             return true;
@@ -180,7 +180,7 @@ impl GoLogTerms {
 }
 
 fn segments(folder: &Path) -> Result<Vec<PathBuf>, ImportError> {
-    let disk = |source| ImportError::Disk { what: "look into", path: folder.to_owned(), source };
+    let disk = |source| ImportError::Disk { what: "list", path: folder.to_owned(), source };
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).map_err(disk)? {
         let entry = entry.map_err(disk)?;
@@ -192,13 +192,13 @@ fn segments(folder: &Path) -> Result<Vec<PathBuf>, ImportError> {
     let gap = found.windows(2).find(|pair| pair[0].0 + 1 != pair[1].0);
     let wrong = |what: String| Err(ImportError::Log { path: folder.to_owned(), what });
     match (found.is_empty(), gap) {
-        (true, _) => wrong("there is no segment in it".to_owned()),
+        (true, _) => wrong("no segments found".to_owned()),
         (_, Some(gap)) => wrong(format!("a segment is missing after {}", gap[0].1.display())),
         _ => Ok(found.into_iter().map(|(_, path)| path).collect()),
     }
 }
 
-/// Shows all records.
+/// Visits the records of all segments in order.
 fn each(segments: &[PathBuf], mut take: impl FnMut(&Path, Record) -> Result<(), ImportError>) -> Result<(), ImportError> {
     let mut reader = WalReader::default();
     for (number, path) in segments.iter().enumerate() {
@@ -227,7 +227,7 @@ mod tests {
         }
         assert!(take(&mut history, 3, 4));
         assert_eq!((history.last, history.term_at(3), history.term_at(4), history.term_at(5)), (4, Some(2), Some(3), None));
-        assert!(!take(&mut history, 3, 6), "one is missing");
+        assert!(!take(&mut history, 3, 6), "index 5 is missing");
         assert_eq!(history.position(0), Some(Position::ZERO));
     }
 

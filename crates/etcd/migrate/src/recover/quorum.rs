@@ -1,4 +1,4 @@
-//! Finds out whether a cluster that is about to be recovered still has a quorum.
+//! Checks whether a cluster that is about to be recovered still has a quorum.
 
 use super::{StoppedMemberSummary, describe};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum PeerState {
-    /// It is unreachable, has lost its data, or belongs to another cluster.
+    /// The peer is unreachable, has lost its data, or belongs to another cluster.
     Lost,
     Running,
     /// A quorum confirmed its response. Its membership may be newer than ours.
@@ -89,7 +89,7 @@ fn classify(response: Option<Response<Bytes>>, cluster: u64) -> PeerState {
     let Some(response) = response else { return PeerState::Lost };
     let header = |name: &str| response.headers().get(name)?.to_str().ok();
     let is_same_cluster = header(CLUSTER_ID).and_then(parse_id) == Some(NodeId(cluster));
-    // Go members respond from their own state. Quorate members, which send births, ask a quorum first.
+    // Go members respond from local state. Quorate members, which send data directory IDs, confirm with a quorum first.
     if is_same_cluster && response.status().is_success() && header(BIRTHS).and_then(Births::parse).is_some() {
         PeerState::HasQuorum
     } else if is_same_cluster || response.body() == STARTING.as_bytes() && !response.headers().contains_key(IS_EMPTY) {

@@ -5,38 +5,34 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use storage::Identity;
 
-/// A summary of one copied folder.
+/// A summary of one copied data directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct InputFolderSummary {
-    /// Where it is.
     pub copy: PathBuf,
-    /// Whose folder it was.
     pub identity: Identity,
-    /// The last entry of its log.
+    /// The last log entry.
     pub last: Position,
-    /// On which disks the members were made that it had met.
+    /// Data directory IDs of the members known to this copy.
     pub births: Births,
-    /// Its log is lost: it holds what was written into the data file, and not what came after.
+    /// Whether the WAL is lost, so that the copy has only the changes flushed to its data file.
     pub without_log: bool,
 }
 
 /// The source that a member was restored from.
 #[derive(Debug)]
 pub enum RestoredFrom {
-    /// Copies of members' folders.
+    /// Copies of data directories.
     Copies {
-        /// What was found, in the order in which the copies were given.
+        /// One summary per copy, in input order.
         found: Vec<InputFolderSummary>,
-        /// Which of them was taken.
+        /// Index of the copy that was restored.
         taken: usize,
-        /// The members that voted in the old cluster.
+        /// The voting members of the old cluster.
         voters: BTreeSet<NodeId>,
     },
     /// A member's data file without its WAL.
     DataFile,
-    /// A snapshot.
     Snapshot {
-        /// The file.
         path: PathBuf,
     },
 }
@@ -44,25 +40,24 @@ pub enum RestoredFrom {
 /// The result of a restore.
 #[derive(Debug)]
 pub struct RestoreReport {
-    /// Of what.
     pub from: RestoredFrom,
-    /// Who the new member is.
+    /// Identity of the new member.
     pub identity: Identity,
-    /// How many keys there are.
+    /// Number of keys.
     pub keys: u64,
-    /// The newest revision.
+    /// The current revision.
     pub revision: i64,
-    /// A checksum of the history: the same for all members of the new cluster.
+    /// The KV hash, which is the same on all members of the new cluster.
     pub hash: u32,
 }
 
 impl RestoredFrom {
-    /// Whether copies of a majority were given, so that nothing that was acknowledged can be missing; or all that a snapshot held.
+    /// Whether the copies cover a majority, so that no acknowledged write can be missing. Always true for a single file.
     pub fn is_complete(&self) -> bool {
         let RestoredFrom::Copies { found, voters, .. } = self else { return true };
         let members: SmallSet<NodeId> =
             found.iter().filter(|found| !found.without_log).map(|found| found.identity.member()).collect();
-        // Learners, and members that were removed, have acknowledged nothing that others lack.
+        // Learners and removed members do not count toward the quorum.
         members.iter().filter(|member| voters.contains(member)).count() > voters.len() / 2
     }
 }

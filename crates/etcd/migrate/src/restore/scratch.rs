@@ -1,11 +1,11 @@
-//! A temporary folder in which a member's folder is built, so that it appears completely or not at all.
+//! The staging directory in which a restore builds the member, so that the result appears atomically.
 //!
 //! ```text
-//!   <data-dir>/.restoring/0, 1 …    copies, while they are looked at
-//!   <data-dir>/.restoring/new       the member, in the making
+//!   <data-dir>/.restoring/0, 1 …    working copies of the inputs
+//!   <data-dir>/.restoring/new       the member being built
 //! ```
 //!
-//! It is within the folder that is to be, because that may be a disk of its own. When the new `member` directory is complete, one rename moves it up.
+//! It is inside the data directory, which may be a mount point. A single rename moves the finished `member` directory into place.
 
 use super::RestoreError;
 use crate::staging::{self, Staging};
@@ -18,23 +18,23 @@ use storage::FileLock;
 
 const SCRATCH: &str = ".restoring";
 
-/// The temporary folder. Its remaining contents are deleted when this is dropped.
+/// The staging directory, which is deleted on drop.
 #[derive(Debug)]
 pub(super) struct RestoreStagingFolder {
     data_dir: PathBuf,
-    /// Whether the folder itself was there before.
+    /// Whether the data directory existed before the restore.
     found: bool,
-    /// Keeps every other restore out.
+    /// Excludes concurrent restores.
     _locked: Option<FileLock>,
 }
 
 impl RestoreStagingFolder {
-    /// Refuses a folder in which something is, other than what an interrupted restore left there.
+    /// Creates the staging directory. Fails if `data_dir` is not empty, ignoring leftovers of an interrupted restore.
     pub(super) fn within(data_dir: &Path) -> Result<RestoreStagingFolder, RestoreError> {
         let found = !create(data_dir)?;
-        let locked = match FileLock::exclusive(File::open(data_dir).map_err(disk("look into", data_dir))?) {
+        let locked = match FileLock::exclusive(File::open(data_dir).map_err(disk("open", data_dir))?) {
             Err(TryLockError::WouldBlock) => return Err(RestoreError::Busy(data_dir.to_owned())),
-            // Some file systems have no locks.
+            // Some file systems do not support locks.
             locked => locked.ok(),
         };
         match fs::read_dir(data_dir) {
@@ -47,7 +47,7 @@ impl RestoreStagingFolder {
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Err(RestoreError::Exists(data_dir.to_owned())),
-            Err(error) => return Err(disk("look into", data_dir)(error)),
+            Err(error) => return Err(disk("list", data_dir)(error)),
         }
         let scratch = RestoreStagingFolder { data_dir: data_dir.to_owned(), found, _locked: locked };
         let folder = scratch.path("");
@@ -72,7 +72,7 @@ impl RestoreStagingFolder {
         fs::remove_dir_all(&path).map_err(disk("remove", &path))
     }
 
-    /// Puts what was made into its place, durably.
+    /// Durably moves the new member into place.
     pub(super) fn finish(self) -> Result<(), RestoreError> {
         staging::rename(&self.new_folder().join(MEMBER), &self.data_dir.join(MEMBER))?;
         Ok(staging::sync(&self.data_dir.join(".."))?)
@@ -83,13 +83,13 @@ impl Drop for RestoreStagingFolder {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(self.path(""));
         if !self.found {
-            // Only if nothing else is in it.
+            // Succeeds only if the directory is empty.
             let _ = fs::remove_dir(&self.data_dir);
         }
     }
 }
 
-/// Makes the folder, with those above it; false if it was there.
+/// Creates the directory and its parents. Returns false if it already existed.
 fn create(data_dir: &Path) -> Result<bool, RestoreError> {
     let mut folder = DirBuilder::new();
     folder.mode(0o700);

@@ -1,4 +1,4 @@
-//! Files that are written, read, and damaged.
+//! Round-trip, corruption and Go compatibility tests of the bbolt reader and writer.
 
 mod corruption;
 mod originals;

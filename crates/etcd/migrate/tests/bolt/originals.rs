@@ -1,4 +1,4 @@
-//! What Go's bbolt says of a file: `etcdutl snapshot status` checks it as `bbolt check` does.
+//! Validates written files with `etcdutl snapshot status`, which makes the same checks as `bbolt check`.
 
 use super::written::{Buckets, write};
 use std::path::Path;
@@ -14,7 +14,7 @@ fn go_finds_nothing_wrong() {
         return;
     }
     for (number, (rows, value)) in [(0, 0), (3, 20), (700, 3_000), (20_000, 100), (9, 100_000)].into_iter().enumerate() {
-        // Rows as etcd has them: by revision.
+        // etcd keys its rows by revision.
         let row = |main: u64| ([&main.to_be_bytes()[..], b"_", &[0; 8]].concat(), vec![0x0a; value]);
         let buckets = Buckets::from([(b"key".to_vec(), (1..=rows).map(row).collect()), (b"meta".to_vec(), Default::default())]);
         let path = std::env::temp_dir().join(format!("quorate-bolt-{}-{number}", std::process::id()));

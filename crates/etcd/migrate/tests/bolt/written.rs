@@ -1,4 +1,4 @@
-//! What is written is read back.
+//! Round trips through the writer and the reader.
 
 use etcd_migrate::bolt::{BoltFile, PAGE_BYTES, Value, Writer};
 use proptest::prelude::*;
@@ -11,7 +11,7 @@ pub(crate) fn write(buckets: &Buckets) -> Vec<u8> {
     let file = fill(Writer::new(Cursor::new(Vec::new())).unwrap(), buckets).finish().unwrap().into_inner();
     let (_, layout) = fill(Writer::new(io::sink()).unwrap(), buckets).end().unwrap();
     let (streamed, _) = fill(Writer::with_layout(Vec::new(), layout).unwrap(), buckets).end().unwrap();
-    assert!(streamed == file && layout.bytes() == file.len() as u64, "without seeking it is another file");
+    assert!(streamed == file && layout.bytes() == file.len() as u64, "streamed output differs from seekable output");
     file
 }
 
@@ -30,7 +30,7 @@ fn read(file: &[u8]) -> Buckets {
     let mut buckets = Buckets::new();
     let mut names = file.rows(&file.root());
     while let Some(row) = names.next().unwrap() {
-        let Value::Bucket(bucket) = row.value else { panic!("the root holds buckets") };
+        let Value::Bucket(bucket) = row.value else { panic!("the root must contain only buckets") };
         let mut rows = file.rows(&bucket);
         let found = buckets.entry(row.key.to_vec()).or_default();
         while let Some(row) = rows.next().unwrap() {
@@ -43,7 +43,7 @@ fn read(file: &[u8]) -> Buckets {
     buckets
 }
 
-/// The pages that are referred to, each with how many it refers to. In place of `bbolt check`, which `originals` has.
+/// Returns a map whose keys are the reachable pages. A stand-in for `bbolt check`, which `go_compat` covers.
 fn references(file: &[u8]) -> BTreeMap<u64, u64> {
     let number = |at: usize, bytes: usize| -> u64 {
         let mut number = [0; 8];
@@ -56,7 +56,7 @@ fn references(file: &[u8]) -> BTreeMap<u64, u64> {
         let at = page as usize * PAGE_BYTES;
         let (kind, count, overflow) = (number(at + 8, 2), number(at + 10, 2) as usize, number(at + 12, 4));
         for page in page..=page + overflow {
-            assert_eq!(found.insert(page, u64::MAX), None, "page {page} is referred to twice");
+            assert_eq!(found.insert(page, u64::MAX), None, "page {page} is referenced twice");
         }
         let elements = (0..count).map(|element| at + 16 + 16 * element);
         let below: Vec<u64> = match kind {
@@ -66,9 +66,9 @@ fn references(file: &[u8]) -> BTreeMap<u64, u64> {
                 .map(|element| number(element + number(element + 4, 4) as usize + number(element + 8, 4) as usize, 8))
                 .filter(|&root| root != 0)
                 .collect(),
-            kind => panic!("page {page} is of kind {kind}"),
+            kind => panic!("page {page} has unexpected kind {kind}"),
         };
-        assert!(kind == 2 || below.len() > 1, "Go panics when page {page}'s only page becomes small");
+        assert!(kind == 2 || below.len() > 1, "branch {page} has a single child, which makes bbolt panic on rebalance");
         waiting.extend(below);
     }
     found
@@ -78,7 +78,7 @@ fn whole(buckets: &Buckets) {
     let file = write(buckets);
     assert_eq!(&read(&file), buckets);
     let pages = (file.len() / PAGE_BYTES) as u64;
-    assert!(references(&file).into_keys().eq(0..pages), "every page is referred to");
+    assert!(references(&file).into_keys().eq(0..pages), "every page must be reachable");
 }
 
 fn numbered(count: u32, key: usize, value: usize) -> Buckets {
@@ -93,7 +93,7 @@ fn numbered(count: u32, key: usize, value: usize) -> Buckets {
 #[test]
 fn trees_of_every_height_are_whole() {
     whole(&Buckets::new());
-    // With these keys a branch has three pages at first, then ten or two hundred.
+    // These key sizes give a fan-out of about 3, 10 and 200.
     for key in [2000, 400, 4] {
         for count in (0..90).chain([1_500]) {
             whole(&numbered(count, key, 1500));
@@ -107,7 +107,7 @@ fn a_large_value_has_pages_of_its_own() {
     whole(&numbered(3, 4, 1 << 20));
 }
 
-/// Only their lengths matter to the tree.
+/// Only a value's length affects the tree.
 fn value() -> impl Strategy<Value = Vec<u8>> {
     (any::<u8>(), 0..3000_usize).prop_map(|(byte, bytes)| vec![byte; bytes])
 }
