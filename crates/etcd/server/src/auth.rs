@@ -1,8 +1,8 @@
 //! Authentication: tokens and passwords. The keyspace checks permissions.
 //!
 //! ```text
-//!   name, password ──▶ passwords (threads of their own) ──▶ a log-in, through the log ──▶ every member: tokens
-//!   token ───────────▶ Logins::find ──▶ a user's name, with which requests go on
+//!   name, password ──▶ password worker threads ──▶ login entry in the Raft log ──▶ token table of every member
+//!   token ───────────▶ Authenticator::lookup ──▶ user name, attached to the request
 //! ```
 
 mod error;

@@ -11,7 +11,7 @@ pub(crate) struct ByteBudget {
     most: usize,
 }
 
-/// A part of a budget; given back when dropped.
+/// Bytes reserved from a budget, which are released on drop.
 #[derive(Debug)]
 pub(crate) struct BudgetShare {
     budget: ByteBudget,
@@ -23,23 +23,22 @@ impl ByteBudget {
         ByteBudget { held: Arc::default(), most }
     }
 
-    /// Whether all of it is in use.
     pub(crate) fn is_spent(&self) -> bool {
         self.is_overdrawn(0)
     }
 
-    /// Whether all of it is in use, and so many bytes more.
+    /// Whether usage has reached the limit plus `headroom`.
     pub(crate) fn is_overdrawn(&self, by: usize) -> bool {
         self.held.load(Ordering::Relaxed) >= self.most.saturating_add(by)
     }
 
-    /// `bytes` of it, if there are so many left.
+    /// Reserves `bytes` if they fit within the limit.
     pub(crate) fn take(&self, bytes: usize) -> Option<BudgetShare> {
         let mut share = BudgetShare { budget: self.clone(), bytes: 0 };
         share.grow(bytes).then_some(share)
     }
 
-    /// `bytes` of it, whether there are so many left or not: for what is there already.
+    /// Reserves `bytes` even beyond the limit, to account for memory that is already allocated.
     pub(crate) fn overdraw(&self, bytes: usize) -> BudgetShare {
         self.held.fetch_add(bytes, Ordering::Relaxed);
         BudgetShare { budget: self.clone(), bytes }
@@ -51,12 +50,13 @@ impl BudgetShare {
         self.bytes
     }
 
-    /// Takes `bytes` more; false, and nothing taken, if there are not so many left.
+    /// Reserves `bytes` more. Returns false, and changes nothing, if they do not fit.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
         self.resize(self.bytes.saturating_add(bytes), 0)
     }
 
-    /// Sets the share to `total` bytes. Returns false, and changes nothing, if growing would exceed the budget by more than `headroom`.
+    /// Resizes the reservation to `total` bytes. Returns false, and changes nothing, if growing would exceed the budget by more
+    /// than `headroom`.
     pub(crate) fn resize(&mut self, total: usize, headroom: usize) -> bool {
         if total < self.bytes {
             self.budget.held.fetch_sub(self.bytes - total, Ordering::Relaxed);
@@ -78,7 +78,7 @@ impl Drop for BudgetShare {
     }
 }
 
-/// Wraps `bytes` so that the share is held until the last clone of them is dropped.
+/// Wraps `bytes` so that the reservation is held until the last clone is dropped.
 pub(crate) fn shared(bytes: Bytes, share: Arc<BudgetShare>) -> Bytes {
     Bytes::from_owner(BudgetedBytes { bytes, _share: share })
 }

@@ -1,4 +1,4 @@
-//! `quorate etcd`: one member, configured as etcd is.
+//! `quorate etcd`: runs one member with etcd-compatible configuration.
 
 mod compatibility;
 mod config;
@@ -23,7 +23,7 @@ use std::process::ExitCode;
 pub use compatibility::flag_table;
 pub use dry_run::dry_run;
 
-/// What `--help` says.
+/// Returns the `--help` text.
 pub fn help() -> String {
     help::text()
 }
@@ -32,7 +32,7 @@ pub fn help() -> String {
 pub fn run(arguments: &[String]) -> ExitCode {
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     if let Some(proxy) = arguments.first().filter(|word| matches!(word.as_str(), "gateway" | "grpc-proxy")) {
-        eprintln!("quorate: {proxy} is not built here; etcd's own `etcd {proxy}` works in front of Quorate's members, unchanged");
+        eprintln!("quorate: {proxy} is not supported; use Go's `etcd {proxy}`, which works with Quorate members");
         return ExitCode::from(2);
     }
     match sources::read(arguments, environment) {
@@ -41,7 +41,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
             ExitCode::SUCCESS
         }
         Ok(CommandLine::Version) => {
-            // What images and start scripts read comes first.
+            // Container images and startup scripts parse the first line.
             println!("etcd Version: {}\nquorate {}", etcd_wire::version::SERVER, cli::version::version());
             ExitCode::SUCCESS
         }
@@ -52,7 +52,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
 
 fn refuse(fault: &ConfigFault) -> ExitCode {
     eprintln!("quorate: {fault}");
-    // Names may be known a moment later.
+    // DNS failures may be transient, so allow a restart.
     if matches!(fault, ConfigFault::Unknown(_)) {
         ExitCode::from(fault.exit_code())
     } else {
@@ -69,7 +69,7 @@ fn start(mut given: FlagValues) -> Result<ExitCode, ConfigFault> {
     let mut warnings = std::mem::take(&mut given.warnings);
     let checked = config::config(&given, &mut warnings).and_then(|config| data_dir::check(&config.data_dir).map(|()| config));
     let mut config = checked.inspect_err(|fault| {
-        // Who keeps the log in a file looks there for the reason.
+        // An operator who logs to a file expects to find the error there.
         if settings.writes_files() && logging::start(&settings).is_ok() {
             tracing::error!("cannot start: {fault}");
         }
@@ -82,7 +82,7 @@ fn start(mut given: FlagValues) -> Result<ExitCode, ConfigFault> {
     Ok(serve(config))
 }
 
-/// Runs the member to its end. Its threads are its own; this one only waits.
+/// Runs the member until it exits. The member has its own threads; the calling thread only waits.
 fn serve(config: Config) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -97,9 +97,9 @@ fn serve(config: Config) -> ExitCode {
             tracing::error!("cannot start: {error}");
             if error.is_lasting() { exit_code::for_good(1) } else { ExitCode::FAILURE }
         }
-        // Nobody is to start it again: as in etcd, this is no failure.
+        // Exit successfully, as etcd does, so that a supervisor does not restart a removed member.
         Err(StartOrFatalError::Stop(error @ FatalError::Removed)) => {
-            tracing::warn!("stopped: {error}; its data folder can be deleted");
+            tracing::warn!("stopped: {error}; the data directory can be deleted");
             ExitCode::SUCCESS
         }
         Err(error @ StartOrFatalError::Stop(_)) => {

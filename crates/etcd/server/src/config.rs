@@ -9,102 +9,103 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tls::Settings;
 
-/// With so many bytes of answers on their way, no more large ones are made; with twice as many, none.
-/// The answer to an applied write goes on regardless: it is too late to refuse it.
+/// Limit on the total size of unsent responses. At the limit no more large responses are built, and at twice the limit none at
+/// all. The response to an applied write is exempt, because it is too late to reject the write.
 pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 
 /// One member's settings, already validated. Names and defaults are those of etcd's flags.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This member's name: which of `initial_cluster` it is.
+    /// This member's name in `initial_cluster`.
     pub name: String,
-    /// Where everything durable of this member lives.
+    /// Directory for the member's persistent state.
     pub data_dir: PathBuf,
-    /// Where its log lives, if apart from that.
+    /// Dedicated WAL directory, if any.
     pub wal_dir: Option<PathBuf>,
-    /// Where it listens for other members.
+    /// URLs to listen on for peer traffic.
     pub listen_peer_urls: Vec<Url>,
-    /// Where it listens for clients, gRPC and HTTP.
+    /// URLs to listen on for gRPC and HTTP client traffic.
     pub listen_client_urls: Vec<Url>,
-    /// Where it listens for clients that speak plain HTTP. With any, `listen_client_urls` is for gRPC only.
+    /// URLs to listen on for HTTP client traffic. If set, `listen_client_urls` serves only gRPC.
     pub listen_client_http_urls: Vec<Url>,
-    /// Where it answers `/metrics` and `/health` and nothing else, beside the client URLs.
+    /// Additional URLs that serve only `/metrics` and `/health`.
     pub listen_metrics_urls: Vec<Url>,
-    /// Where other members find it. Hashed into its id.
+    /// URLs advertised to peers. Hashed into the member ID.
     pub initial_advertise_peer_urls: Vec<Url>,
-    /// Where clients find it.
+    /// URLs advertised to clients.
     pub advertise_client_urls: Vec<Url>,
-    /// Every member of a new cluster, this one among them: its name and its peer URLs.
+    /// Names and peer URLs of all initial members, including this one.
     pub initial_cluster: Vec<MemberSpec>,
-    /// Hashed into the ids, so that two clusters on the same machines do not meet.
+    /// Hashed into the IDs, to keep clusters on the same hosts distinct.
     pub initial_cluster_token: String,
-    /// Whether the cluster is to be founded or joined.
+    /// Whether to bootstrap or join a cluster.
     pub initial_cluster_state: ClusterState,
-    /// Found the cluster although a member that is back has data and no quorum.
+    /// Bootstrap a new, empty cluster even if a surviving member without a quorum still has data.
     pub found_anew: bool,
-    /// Go on without the other members, if this one has data.
+    /// Remove all other members at startup, if this member has data.
     pub force_new_cluster: bool,
-    /// Refuse changes of the members that would lose the quorum.
+    /// Reject membership changes that would cause quorum loss.
     pub strict_reconfig_check: bool,
-    /// How often a leader says that it leads.
+    /// Interval between leader heartbeats.
     pub heartbeat_interval: Duration,
-    /// A follower that heard nothing for one to two times this stands for election.
+    /// A follower campaigns after one to two times this duration without hearing from a leader.
     pub election_timeout: Duration,
-    /// Ask before standing for election.
+    /// Enable Raft's pre-vote phase.
     pub pre_vote: bool,
-    /// Stand for election at once when the leader's process is seen to be gone.
+    /// Campaign immediately on detecting that the leader's process has exited.
     pub early_election: bool,
-    /// The log is cut after this many applied entries, if not earlier.
+    /// Maximum number of applied entries between log compactions.
     pub snapshot_count: u64,
-    /// How many entries stay in the log when it is cut, for members that lag.
+    /// Number of entries retained after log compaction for lagging followers.
     pub snapshot_catchup_entries: u64,
-    /// The largest request that a client may write.
+    /// Maximum size of a client's write request.
     pub max_request_bytes: usize,
-    /// The most operations in one level of a transaction.
+    /// Maximum number of operations per nesting level of a transaction.
     pub max_txn_ops: usize,
-    /// Origins whose web pages may call; `*`, or nothing: all.
+    /// Allowed CORS origins. `*` or an empty list allows all.
     pub cors: Vec<String>,
-    /// Host names under which plain HTTP may call; `*`, or nothing: all.
+    /// Allowed host names in plaintext HTTP requests. `*` or an empty list allows all.
     pub host_whitelist: Vec<String>,
-    /// Serve gRPC as JSON over HTTP, too.
+    /// Enable the gRPC JSON gateway.
     pub json_gateway: bool,
-    /// The most requests that one client connection may have open.
+    /// Maximum number of concurrent streams per client connection.
     pub max_concurrent_streams: u32,
-    /// How long an idle client connection is left before it is asked for a sign of life.
+    /// Idle time after which a client connection is pinged.
     pub grpc_keepalive_interval: Duration,
-    /// How long that sign may take.
+    /// Timeout for the response to a keepalive ping.
     pub grpc_keepalive_timeout: Duration,
-    /// How many bytes of history a member holds before it refuses to store more; `None`: no bound.
+    /// Size of the key history at which the member rejects further data. `None` means no limit.
     pub quota_backend_bytes: Option<u64>,
-    /// How much history the leader keeps when it compacts by itself; `None`: it does not.
+    /// History retained by auto-compaction. `None` disables auto-compaction.
     pub auto_compaction: Option<Retention>,
-    /// Do not start if the history here is another than the other members'.
+    /// Fail startup if this member's KV hash differs from its peers'.
     pub initial_corrupt_check: bool,
-    /// How often a leader compares the whole history with the other members'; `None`: as often as it costs next to nothing.
+    /// Interval between full corruption checks. `None` selects an interval at which their cost is negligible.
     pub corrupt_check_time: Option<Duration>,
-    /// How often a leader compares the checksums of compactions with the other members'.
+    /// Interval between compaction hash checks.
     pub compact_hash_check_time: Duration,
-    /// Count for each RPC how long it took.
+    /// Record a latency histogram for each RPC.
     pub extensive_metrics: bool,
-    /// How members know again who has logged in.
+    /// Type of token issued to authenticated users.
     pub auth_token: TokenKind,
-    /// A token that says nothing by itself is forgotten when it was not used for so long.
+    /// Idle time after which a simple token expires.
     pub auth_token_ttl: Duration,
-    /// The work of making and comparing a password's hash is doubled so many times: 4 to 31.
+    /// bcrypt cost for password hashing, from 4 to 31.
     pub bcrypt_cost: u32,
-    /// How often idle watches get a progress notification, if they asked for it.
+    /// Interval between progress notifications to idle watches that request them.
     pub watch_progress_notify_interval: Duration,
-    /// With so many bytes of answers that clients have not taken yet, no more large ones are made; with twice as many, none.
+    /// Limit on the total size of unsent responses. At the limit no more large responses are built, and at twice the limit none
+    /// at all.
     pub unsent_bytes_max: usize,
-    /// `--threads`: how many threads serve clients. With more than one, the state machine has its own as well.
+    /// Number of threads that serve clients (`--threads`). With more than one, the state machine also gets a dedicated thread.
     pub threads: NonZeroUsize,
-    /// How clients' ports speak TLS, and with whom.
+    /// TLS settings for client connections.
     pub client_tls: Settings,
-    /// The same for connections between members, both incoming and outgoing.
+    /// TLS settings for incoming and outgoing peer connections.
     pub peer_tls: Settings,
-    /// Without a certificate for clients, make one that is good for so long.
+    /// If `client_tls` has no certificate, generate a self-signed one with this validity period.
     pub client_auto_tls: Option<Duration>,
-    /// Without a certificate for members, make one that is good for so long.
+    /// If `peer_tls` has no certificate, generate a self-signed one with this validity period.
     pub peer_auto_tls: Option<Duration>,
     /// How long the member must be below its quota before it clears the NOSPACE alarm automatically.
     pub alarm_patience: Duration,
@@ -112,17 +113,17 @@ pub struct Config {
     pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
 
-/// Whether a cluster is founded or joined.
+/// Whether to bootstrap or join a cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ClusterState {
-    /// All members start together.
+    /// Bootstrap a cluster together with the other initial members.
     New,
-    /// The cluster runs already.
+    /// Join a running cluster.
     Existing,
 }
 
 impl Config {
-    /// etcd's defaults for a cluster of one.
+    /// Returns etcd's defaults for a single-member cluster.
     pub fn new(name: &str, data_dir: impl Into<PathBuf>) -> Config {
         let client = vec![local(2379)];
         let peer = vec![local(2380)];
@@ -203,12 +204,12 @@ impl Config {
         Config { advertise_client_urls: urls.collect(), ..self.clone() }
     }
 
-    /// How long a client's request may take: 5 s for the work itself and two elections.
+    /// Timeout for a client request: 5 s for processing, plus two election timeouts.
     pub fn request_timeout(&self) -> Duration {
         Duration::from_secs(5) + 2 * self.election_timeout
     }
 
-    /// How long dialling another member may take.
+    /// Timeout for connecting to a peer.
     pub fn dial_timeout(&self) -> Duration {
         Duration::from_secs(1) + self.election_timeout
     }
@@ -218,11 +219,11 @@ fn local(port: u16) -> Url {
     Url::parse(&format!("http://localhost:{port}")).expect("a well-formed URL")
 }
 
-/// How much history is kept.
+/// The history that auto-compaction retains.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Retention {
-    /// So many revisions.
+    /// A number of most recent revisions.
     Revisions(u64),
-    /// All of so much time.
+    /// All revisions newer than this age.
     Period(Duration),
 }

@@ -16,7 +16,7 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 use tracing::{info, warn};
 
-/// Writes decisions to the log, the journal and the status. Clones write to the same.
+/// Writes decisions to the log, the journal and the status. Clones share these outputs.
 #[derive(Clone)]
 pub(crate) struct DecisionLogger {
     me: NodeId,
@@ -24,7 +24,7 @@ pub(crate) struct DecisionLogger {
     board: StatusBoard,
     transport: Arc<Transport>,
     data: Sender<DataCommand>,
-    /// Whether this member has read of itself in the log.
+    /// Whether this member has appeared in a configuration in the Raft log.
     belongs: Arc<AtomicBool>,
 }
 
@@ -33,21 +33,21 @@ impl DecisionLogger {
         DecisionLogger { me, notes: Arc::new(BacklogAndRepeatLimiter::new()), board, transport, data, belongs: Arc::default() }
     }
 
-    /// What each file of the journal is to begin with: of which cluster it tells.
+    /// Records the start event, which identifies the cluster and heads every journal file.
     pub(crate) fn begin(&self, cluster: u64, election_timeout: Duration) {
-        let text = format!("began in cluster {cluster:x}, with an election timeout of {} ms", election_timeout.as_millis());
+        let text = format!("started in cluster {cluster:x}, with an election timeout of {} ms", election_timeout.as_millis());
         let wall = wall().0;
         let event = Event::Started { cluster: Some(format!("{cluster:x}")), timeout_ms: millis(election_timeout) };
         self.put(self.notes.heading(wall, || self.encode(&event, &text)));
         self.board.note_decision(StatusEvent { wall_ms: millis(wall), text, event });
     }
 
-    /// The protocol has decided something.
+    /// Records a Raft decision.
     pub(crate) fn explain(&self, decision: &Decision) {
         if let Decision::MembersChanged { configuration, old } = decision {
             let belongs = configuration.contains(self.me) || old.contains(&self.me);
             if !self.belongs.fetch_or(belongs, Ordering::Relaxed) && !belongs {
-                // It is new, and reads how the members changed before it was one of them.
+                // A new member is replaying membership changes from before it joined.
                 return;
             }
         }
@@ -58,19 +58,19 @@ impl DecisionLogger {
         }
     }
 
-    /// Something happened that happens rarely.
+    /// Records an infrequent event, without throttling.
     pub(crate) fn record(&self, event: Event, text: String) {
         info!("{text}");
         self.write(event, text);
     }
 
-    /// Something is wrong that an operator has to look at.
+    /// Records a problem that needs an operator's attention.
     pub(crate) fn warn(&self, event: Event, text: String) {
         warn!("{text}");
         self.write(event, text);
     }
 
-    /// Something happened that may happen over and over.
+    /// Records an event that may repeat frequently.
     pub(crate) fn record_throttled(&self, event: Event, text: &str) {
         info!("{text}");
         if let Some(text) = self.notes.worth(&event, text) {
@@ -95,13 +95,13 @@ impl DecisionLogger {
 
     fn put(&self, note: Option<JournalNote>) {
         if let Some(note) = note {
-            // A disk thread that is gone has said why, or is about to.
+            // If the disk thread has exited, it reports the error itself.
             let _ = self.data.send(DataCommand::Note(note));
         }
     }
 }
 
-/// Without these nobody can say later who led, however often that changed.
+/// These decisions are never throttled, because the leadership history is reconstructed from them.
 fn tells_who_leads(decision: &Decision) -> bool {
     let stood_for_transfer = matches!(decision, Decision::Stood { why: CampaignReason::Transfer { .. }, .. });
     let changes = matches!(

@@ -1,15 +1,15 @@
-//! The threads that touch the disk.
+//! The disk I/O threads.
 //!
 //! ```text
-//!   protocol ── Persist, Cut, Install ──▶ log thread  ── Persisted, Installed ──▶ protocol, which passes
-//!            ── Fetch ──────────────────▶ read thread ── Fetched, Page ─────────▶ each `DataEvent` on
-//!   replica  ── page ───────────────────▶                                         to the replica
-//!            ── Flush, note ────────────▶ data thread ── Flushed ───────────────▶
+//!   protocol ── Persist, Compact, Install ──▶ log thread  ── Persisted, Installed ──▶ protocol, which forwards
+//!            ── Fetch ──────────────────────▶ read thread ── Fetched, Page ─────────▶ each `DataEvent`
+//!   replica  ── page ───────────────────────▶                                         to the replica
+//!            ── Flush, Journal ─────────────▶ data thread ── Flushed ───────────────▶
 //! ```
 //!
-//! The log thread does nothing but what must be synced soon; what is written and may take long is the data thread's, and who reads waits
-//! for neither. What the machine changes is written to the data file behind it. Snapshots of peers are written and read by threads of their own, as
-//! slow as the network. Single values that are not in memory are read on the spot.
+//! The log thread handles only latency-critical syncs, the data thread handles slow writes, and reads wait for neither. State
+//! machine changes are flushed to the data file in the background. Snapshot transfers run on dedicated threads at the pace of the
+//! network. Single values that are not cached are read inline.
 
 mod bolt_snapshot;
 pub(crate) mod data;
@@ -34,31 +34,31 @@ use keyspace::{HashKv, Page};
 use storage::DurablePosition;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// An event from the disk threads to the protocol's loop.
+/// An event from the disk threads to the protocol loop.
 pub(crate) enum DiskThreadsEvent {
     /// Everything up to this ticket is synced.
     Persisted(Ticket),
-    /// Old entries.
+    /// Entries read back from the WAL.
     Fetched { reader: FetchRecipient, entries: Vec<Entry> },
-    /// For the replica.
+    /// An event to forward to the replica.
     Data(DataEvent),
-    /// The disk failed, or holds what cannot be understood: the member stops.
+    /// An I/O error or corrupt data, which stops the member.
     Failed(FatalError),
 }
 
 /// An event about the data file.
 pub(crate) enum DataEvent {
-    /// What was flushed is durable.
+    /// A flush is durable.
     Flushed(DataFileId, DurablePosition),
     /// A page of the history was read.
     Page(DataFileId, Page),
-    /// A checksum was taken.
+    /// A KV hash was computed.
     Hashed(DataFileId, Box<HashJob>, HashKv),
-    /// The snapshot that arrived is in force, and this is the machine that it holds.
+    /// A received snapshot was installed. `machine` is the restored state machine.
     Installed { snapshot: Snapshot, machine: Box<Machine> },
 }
 
-/// Tells the protocol's loop why a thread of the disk ended before its time.
+/// Returns a callback that reports a disk thread's failure to the protocol loop.
 fn failed(events: UnboundedSender<DiskThreadsEvent>) -> impl Fn(Option<FatalError>) + Send {
     move |why| {
         let _ = events.send(DiskThreadsEvent::Failed(why.unwrap_or(FatalError::Panicked)));

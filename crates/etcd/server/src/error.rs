@@ -10,32 +10,32 @@ use storage::Fault;
 /// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The initial cluster does not name this member, or names it with other URLs than those that it advertises.
+    /// The initial cluster does not list this member, or lists URLs that differ from its advertised ones.
     #[error(transparent)]
     NotInCluster(#[from] NotInCluster),
-    /// The cluster to be joined does not answer, or does not know this member.
+    /// The cluster to join is unreachable or does not list this member.
     #[error("--initial-cluster-state: {0}")]
     Joining(String),
-    /// There is no certificate for an address that needs one.
+    /// An HTTPS URL has no certificate.
     #[error("TLS key/cert ({flags}) must be provided for {url} with HTTPS scheme")]
     NoCertificate {
-        /// The URL.
+        /// The HTTPS URL.
         url: String,
-        /// Which flags name them.
+        /// The flags that set the key and the certificate.
         flags: &'static str,
     },
-    /// A certificate, a key or a list cannot be used.
+    /// A certificate, key or other TLS setting is unusable.
     #[error("TLS: {0}")]
     Tls(#[from] tls::TlsSetupError),
-    /// The address is taken, or not this machine's.
+    /// The address is in use or is not local.
     #[error("cannot listen on {url}: {source}")]
     Listen {
-        /// The URL.
+        /// The listen URL.
         url: String,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// It holds the data of a Go member, which cannot go on here.
+    /// The data directory holds Go etcd data that cannot be imported.
     #[error(transparent)]
     Import(#[from] ImportError),
     /// The cluster runs a newer etcd than is supported.
@@ -44,57 +44,58 @@ pub enum StartError {
     /// The contents of the data directory are unusable.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The data folder cannot be used.
+    /// The data directory cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The disk failed.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// What the disk holds cannot be understood.
+    /// Recovery from the stored data failed.
     #[error(transparent)]
     Recover(#[from] FatalError),
     /// A member that lost its disk must not vote under its old id (DESIGN 11).
     #[error(
-        "member {id} has already been bootstrapped: {peer} knows it, but {folder} holds nothing of it. A member that lost its data may \
-         have voted, and cannot come back under its old id. At another member: `quorate member remove {id}`, then `quorate member add \
-         {name} --peer-urls={peer_urls}`, which prints how to start it"
+        "member {id} has already been bootstrapped: {peer} knows it, but {folder} has no data for it. A member that lost \
+         its data may have voted, so it cannot rejoin under its old id. Against another member, run `quorate member remove \
+         {id}`, then `quorate member add {name} --peer-urls={peer_urls}`, which prints how to start it"
     )]
     AlreadyBootstrapped {
         /// This member's id.
         id: String,
-        /// Its name.
+        /// This member's name.
         name: String,
-        /// Where it is to be found.
+        /// This member's advertised peer URLs.
         peer_urls: String,
-        /// Who knows it.
+        /// The peer that knows this member.
         peer: String,
-        /// The empty folder.
+        /// The empty data directory.
         folder: String,
     },
-    /// The cluster is to be founded anew beside a member that would take the new history for the continuation of its own.
+    /// Re-bootstrapping is unsafe: a surviving member would mistake the new history for a continuation of the old one.
     #[error(
-        "--found-anew: {member} is back with data of this cluster, and does not know on which disk this member was made before, so that it could \
-         not tell the new history from its own; stop it and put its folder aside first"
+        "--found-anew: {member} is running with data from this cluster and has no record of this member's previous data \
+         directory, so it could not distinguish the new history from the old one; stop it and move its data directory aside \
+         first"
     )]
     CannotPart {
-        /// Its name.
+        /// The surviving member's name.
         member: String,
     },
-    /// The initial check found that this member holds another history than others.
+    /// The initial corruption check found that this member's history differs from its peers'.
     #[error("{id} found data inconsistency with peers: {peers}")]
     Corrupt {
         /// This member's id.
         id: String,
-        /// Who holds something else.
+        /// The peers whose data differs.
         peers: String,
     },
-    /// The operating system gave no thread or no runtime.
+    /// A thread or a runtime could not be created.
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
 }
 
 impl StartError {
-    /// Whether every start will fail in the same way until the operator changes the settings or the folder.
+    /// Returns whether startup will keep failing until the operator changes the configuration or the data directory.
     pub fn is_lasting(&self) -> bool {
         match self {
             StartError::NotInCluster(_)
@@ -105,7 +106,7 @@ impl StartError {
             | StartError::AlreadyBootstrapped { .. }
             | StartError::CannotPart { .. }
             | StartError::Recover(FatalError::Log(_)) => true,
-            // What a taken port is waiting for may come, and an address that this machine does not have yet.
+            // A port in use may be released, and a missing address may be assigned later.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
             StartError::Import(ImportError::Open(error)) | StartError::Open(error) => is_lasting(error),
             StartError::Import(error) => {
@@ -128,36 +129,37 @@ fn is_lasting(error: &OpenError) -> bool {
 /// An error that stopped a running member.
 #[derive(Debug, thiserror::Error)]
 pub enum FatalError {
-    /// The disk failed: nothing that follows could be trusted.
+    /// The disk failed, so it is unsafe to continue.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// The data file is damaged, or could not be read or written.
+    /// The data file is corrupt, or could not be read or written.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// The log holds what this version does not understand, or a snapshot that cannot be restored.
+    /// This version cannot decode a log entry, or a snapshot cannot be restored.
     #[error("{0}")]
     Log(String),
-    /// The cluster says so.
+    /// This member was removed from the cluster.
     #[error("the member has been permanently removed from the cluster")]
     Removed,
-    /// It started a cluster of one with the id of a cluster that still runs.
+    /// This member bootstrapped a single-member cluster with the id of a cluster that is still running.
     #[error(
-        "this member started a new cluster alone, but members of its former cluster are running with the same cluster id. To rejoin them, move \
-         its data away, then run `member remove` and `member add` there. To keep the new cluster, stop them for good"
+        "this member started a new cluster alone, but members of its former cluster are running with the same cluster id. \
+         To rejoin them, move its data directory aside, then run `member remove` and `member add` against them. To keep the \
+         new cluster, stop them permanently"
     )]
     DuplicateCluster,
-    /// A thread of this member panicked; what it said is on stderr.
+    /// A thread panicked. The panic message is on stderr.
     #[error("a thread of this member panicked")]
     Panicked,
 }
 
-/// A start error or a stop error.
+/// An error during or after startup.
 #[derive(Debug, thiserror::Error)]
 pub enum StartOrFatalError {
-    /// It did not start.
+    /// The member failed to start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// It stopped by itself.
+    /// The member stopped on a fatal error.
     #[error(transparent)]
     Stop(#[from] FatalError),
 }

@@ -52,15 +52,15 @@ pub(crate) struct Listeners {
     clients: Mutex<Vec<ClientPortListener>>,
     threads: Arc<ClientThreads>,
     connector: Connector,
-    /// Of the client and the peer certificates.
+    /// Expiry monitors for the client and peer certificates.
     expiry: [Option<tls::ExpiryMonitor>; 2],
     closing: signal::Sender<bool>,
-    /// Each client's connection holds a copy; the last one gone ends the channel.
+    /// Each client connection holds a clone. Dropping the last one closes the `drained` channel.
     reception: Mutex<Option<ConnectionServer>>,
     drained: tokio::sync::Mutex<mpsc::Receiver<Infallible>>,
 }
 
-/// A socket for clients.
+/// A listening socket for clients.
 struct ClientPortListener {
     listener: Listener,
     offer: ClientPortApis,
@@ -68,8 +68,8 @@ struct ClientPortListener {
 }
 
 impl Listeners {
-    /// Binds the ports. Until [`Listeners::open`], peers are asked to retry later and clients wait. Liveness probes on a metrics
-    /// port are answered at once, because members wait for each other when a cluster starts.
+    /// Binds the ports. Until [`Listeners::open`], peers are told to retry and clients wait. Liveness probes on a metrics port
+    /// are served immediately, because members wait for each other during cluster startup.
     pub(crate) async fn bind(config: &Arc<Config>, panic_watch: &PanicWatch) -> Result<Listeners, StartError> {
         let gate = Arc::new(StartGate::new(matches!(inspect_data_dir(&config.data_dir), Ok(Contents::Empty))));
         let separate = !config.listen_client_http_urls.is_empty();
@@ -130,7 +130,7 @@ impl Listeners {
         grpc.filter_map(|port| port.listener.local_address()).collect()
     }
 
-    /// The way to other members.
+    /// The connector for dialing peers.
     pub(crate) fn connector(&self) -> Connector {
         self.connector.clone()
     }
@@ -140,32 +140,32 @@ impl Listeners {
         &self.gate
     }
 
-    /// Serves.
+    /// Starts serving peers and clients.
     pub(crate) fn open(&self, peers: PeerPortState, clients: ClientServiceContext) {
         self.gate.open(peers);
         clients.metrics.certificates.follow(self.expiry.clone());
-        let listeners = std::mem::take(&mut *self.clients.lock().expect("nobody panics while holding it"));
-        let Some(reception) = self.reception.lock().expect("nobody panics while holding it").clone() else { return };
+        let listeners = std::mem::take(&mut *self.clients.lock().expect("lock is not poisoned"));
+        let Some(reception) = self.reception.lock().expect("lock is not poisoned").clone() else { return };
         let _ = reception.services.set(Services::new(Arc::new(clients), reception.request_budget.clone()));
         for port in listeners {
             spawn(self.panic_watch.task(accept(port, reception.clone(), self.threads.clone())));
         }
     }
 
-    /// Takes no more clients, and tells those that are here to go elsewhere once they have their answers. Peers are served to the
-    /// end: their connections' end is how they learn that this process is gone.
+    /// Stops accepting clients and gracefully shuts down their connections. Peer connections stay open until exit, because peers
+    /// detect the exit by their closing.
     pub(crate) fn close(&self) {
         self.closing.send_replace(true);
-        *self.reception.lock().expect("nobody panics while holding it") = None;
+        *self.reception.lock().expect("lock is not poisoned") = None;
     }
 
-    /// Returns when, after [`Listeners::close`], the last client has gone.
+    /// Waits, after [`Listeners::close`], until all clients have disconnected.
     pub(crate) async fn drained(&self) {
         let _ = self.drained.lock().await.recv().await;
     }
 }
 
-/// Listens on all of these URLs. One that is given with http:// and with https:// takes both.
+/// Binds all `urls`. An address listed with both http:// and https:// accepts both.
 async fn listen_all(urls: &[Url]) -> Result<Vec<(Listener, Schemes)>, StartError> {
     let mut listeners = Vec::new();
     for (number, url) in urls.iter().enumerate() {
@@ -205,8 +205,8 @@ async fn accept(port: ClientPortListener, reception: ConnectionServer, threads: 
                     .serve(socket, move |socket| Box::pin(connection::serve((socket, from), place, (offer, speech), reception)));
             }
             Err(error) => {
-                // Out of file descriptors, most likely: they come back.
-                warn!(%error, "could not accept a client's connection");
+                // Most likely out of file descriptors, which is transient.
+                warn!(%error, "failed to accept client connection");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }

@@ -1,12 +1,11 @@
-//! `/metrics`, under etcd's names.
+//! `/metrics`, with etcd's metric names.
 //!
-//! Only what is measured is shown: a family of etcd's that has nothing to say here (bbolt's, the v2 store's) is absent, not zero. So is
-//! the quota while there is none, since etcd's alerts divide by it. All that etcd's own alert rules and dashboard use is there.
-//! Families that etcd calls `…_total` although they are gauges stay gauges, and its counters without `_total` are gauges here,
-//! because the library writes the suffix on every counter.
+//! Families that do not apply here (bbolt, the v2 store) are omitted rather than reported as zero. So is an unset quota, since
+//! etcd's alerts divide by it. Every metric that etcd's alert rules and dashboard use is exported. etcd's gauges named `…_total`
+//! stay gauges. Its counters without `_total` become gauges, because the library appends that suffix to every counter.
 
-//!
-//! Each file of `metrics/` holds the families of one subject, and how `Metrics` notes what happens there. Here is the member itself.
+//! Each file in `metrics/` defines one subsystem's families and the `Metrics` methods that update them. This file has the
+//! server-level ones.
 
 mod certificates;
 mod classic;
@@ -53,7 +52,7 @@ use watches::WatchMetrics;
 type IntegerGauge = Gauge<u64, AtomicU64>;
 type Histograms<L> = Family<L, Histogram, fn() -> Histogram>;
 
-/// What takes longer to apply is slow (etcd: warning-apply-duration).
+/// Threshold for a slow apply (etcd: warning-apply-duration).
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
 /// All metrics of one member.
@@ -91,7 +90,6 @@ impl fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    /// All at zero, for member `me`.
     pub(crate) fn new(me: NodeId) -> Metrics {
         let mut registry = Registry::default();
         let r = &mut registry;
@@ -112,17 +110,17 @@ impl Metrics {
             promotion_overdue: metric(
                 r,
                 "quorate_member_promotion_overdue",
-                "Whether a member that was added as a voter is overdue to vote",
+                "Whether the promotion of a member that was added as a voter is overdue",
             ),
-            leader_changes: metric(r, "etcd_server_leader_changes_seen", "How often the leader changed"),
+            leader_changes: metric(r, "etcd_server_leader_changes_seen", "Number of leader changes seen"),
             committed: metric(r, "etcd_server_proposals_committed_total", "Index of the last entry known to be committed"),
             applied: metric(r, "etcd_server_proposals_applied_total", "Index of the last entry applied"),
-            pending: metric(r, "etcd_server_proposals_pending", "Requests that wait for an answer"),
-            proposals_failed: metric(r, "etcd_server_proposals_failed", "Requests that were refused or timed out"),
-            read_indexes_failed: metric(r, "etcd_server_read_indexes_failed", "Linearizable reads that were refused"),
+            pending: metric(r, "etcd_server_proposals_pending", "Requests awaiting a response"),
+            proposals_failed: metric(r, "etcd_server_proposals_failed", "Proposals that were rejected or timed out"),
+            read_indexes_failed: metric(r, "etcd_server_read_indexes_failed", "Linearizable reads that failed"),
             slow_read_indexes: metric(r, "etcd_server_slow_read_indexes", "Linearizable reads that were not confirmed in time"),
             slow_applies: metric(r, "etcd_server_slow_apply", "Batches of entries that took more than 100 ms to apply"),
-            cluster_version: metric(r, "etcd_cluster_version", "The version that all members speak"),
+            cluster_version: metric(r, "etcd_cluster_version", "The cluster version, supported by all members"),
             quota,
             health: HealthMetrics::new(r),
             mvcc: MvccMetrics::new(r),
@@ -136,17 +134,17 @@ impl Metrics {
         }
     }
 
-    /// What there is to say before the member takes part: that it runs, and has no leader.
+    /// Renders the metrics served during startup: the process metrics and the absence of a leader.
     pub(crate) fn before_start() -> String {
         let mut registry = Registry::default();
         let _: IntegerGauge = metric(&mut registry, "etcd_server_has_leader", "Whether a leader exists");
         registry.register_collector(Box::new(process::ProcessCollector));
         let mut text = String::new();
-        encode(&mut text, &registry).expect("a string takes everything");
+        encode(&mut text, &registry).expect("writing to a String cannot fail");
         classic::classic(&text)
     }
 
-    /// The text of `/metrics`, in OpenMetrics or in the older format. What only a look at the member tells is noted first.
+    /// Updates the gauges derived from the status, then renders `/metrics` as OpenMetrics or in the classic Prometheus format.
     pub(crate) fn text(&self, status: &Status, machine: &keyspace::Status, open: bool) -> String {
         self.has_leader.set(status.leader.is_some().into());
         self.is_leader.set((status.role == Role::Leader).into());
@@ -157,12 +155,12 @@ impl Metrics {
         self.mvcc.set(machine);
         if let Some(version) = &machine.cluster_version {
             self.cluster_version.clear();
-            // Without the patch level, as etcd has it.
+            // Omit the patch level, as etcd does.
             let minor = version.rsplitn(2, '.').last().unwrap_or(version);
             self.cluster_version.get_or_create(&Label("cluster_version", minor.to_owned())).set(1);
         }
         let mut text = String::new();
-        encode(&mut text, &self.registry).expect("a string takes everything");
+        encode(&mut text, &self.registry).expect("writing to a String cannot fail");
         if open { text } else { classic::classic(&text) }
     }
 
@@ -178,7 +176,7 @@ impl Metrics {
         self.proposals_failed.inc();
     }
 
-    /// A linearizable read was refused; `slow`: because nobody confirmed it in time.
+    /// Records a failed linearizable read. `slow` means that its read index was not confirmed in time.
     pub(crate) fn read_failed(&self, slow: bool) {
         self.read_indexes_failed.inc();
         if slow {
@@ -186,35 +184,34 @@ impl Metrics {
         }
     }
 
-    /// A batch of entries was applied.
+    /// Records the time taken to apply a batch of entries.
     pub(crate) fn applied(&self, took: Duration) {
         if took > SLOW_APPLY {
             self.slow_applies.inc();
         }
     }
 
-    /// There is a quota.
     pub(crate) fn quota(&self, bytes: u64) {
-        // A second one would be the same.
+        // The quota never changes, so repeated calls can be ignored.
         let _ = self.quota.0.set(bytes);
     }
 }
 
-/// A metric of this name, registered.
+/// Creates and registers a metric.
 fn metric<M: Metric + Default + Clone>(registry: &mut Registry, name: &str, help: &str) -> M {
     let metric = M::default();
     registry.register(name, help, metric.clone());
     metric
 }
 
-/// A histogram of this name, registered.
+/// Creates and registers a histogram.
 fn histogram(registry: &mut Registry, name: &str, help: &str, buckets: impl Iterator<Item = f64>) -> Histogram {
     let histogram = Histogram::new(buckets);
     registry.register(name, help, histogram.clone());
     histogram
 }
 
-/// Histograms by label under one name, registered.
+/// Creates and registers a family of labeled histograms.
 fn histograms<L>(registry: &mut Registry, name: &str, help: &str, new: fn() -> Histogram) -> Histograms<L>
 where
     L: EncodeLabelSet + Clone + Eq + Hash + fmt::Debug + Send + Sync + 'static,
@@ -224,7 +221,7 @@ where
     family
 }
 
-/// One label.
+/// A label's name and value.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct Label(&'static str, String);
 

@@ -1,8 +1,8 @@
-//! The transport to other members: etcd's peer protocol over HTTP/1.1 (rafthttp).
+//! The peer transport: etcd's peer protocol over HTTP/1.1 (rafthttp).
 //!
-//! For each other member this one *dials* two streams, from which it only reads (`dial`), and *serves* the two that the other
-//! dials, into which it writes (`peer_port`, `stream`). What has no stream goes by POST (`post`); snapshots go by a POST of their
-//! own (`snapshot`). What a connection's beginning and end say about the other member's process is judged in `link`.
+//! For each peer, a member *dials* two streams that it only reads (`dial`), and *serves* the two that the peer dials, which it
+//! only writes (`peer_port`, `stream`). Without a stream, messages fall back to POST (`post`). Each snapshot uses a dedicated
+//! POST (`snapshot`). `link` infers the state of the peer's process from connections opening and closing.
 //!
 //! ```text
 //!   protocol ─▶ Transport::send ──▶ outbox ──▶ stream ──▶ socket that the peer opened
@@ -76,33 +76,33 @@ pub(crate) struct TransportState {
     pub(crate) election_timeout: Duration,
     pub(crate) client: HttpClient,
     pub(crate) metrics: Arc<Metrics>,
-    /// At its start this member's log held more than the entries with which a cluster is founded.
+    /// Whether the log held more than the bootstrap entries at startup.
     pub(crate) has_data: bool,
     /// Whether a peer runs etcd 3.4 or older. Shared with the codec.
     pub(crate) has_legacy_peer: Arc<AtomicBool>,
     pub(crate) known_members: BirthRegistry,
     pub(crate) strangers: RejectedPeers,
-    /// Notified when a peer says that this member was removed.
+    /// Notified when a peer reports that this member was removed.
     pub(crate) removed: Notify,
-    /// Of what is to go on for as long as the member lives.
+    /// Detects panics in tasks that must run for the member's lifetime.
     pub(crate) panic_watch: PanicWatch,
 }
 
 impl TransportState {
-    /// For so long a member that was removed goes on, and is spoken to: it is to hear that its removal is committed, and others who have not
-    /// heard of it may need its vote. An election timeout and a second.
+    /// Time for which a removed member keeps running and stays connected: one election timeout plus a second. The member must
+    /// learn that its removal is committed, and peers that have not learned it yet may need its vote.
     pub(crate) fn farewell(&self) -> Duration {
         self.dial_timeout
     }
 
-    /// Says on a request to another member who this one is, and whom it knows.
+    /// Adds this member's identity and the known data directory ids to a peer request.
     fn introduce(&self, headers: &mut HeaderMap) {
         self.identity.put_on_request(headers);
         self.known_members.put_on(headers);
     }
 
-    /// Whether anything may be taken from the member at the other end of `link`, which says this of itself: not if it belongs to another
-    /// founding. Then what stands between the two ends, too: they may have learned only since what parts them.
+    /// Checks that the peer shares this member's cluster history. If it does not, also closes `link`, which may have been
+    /// established before the mismatch was known.
     async fn meet(&self, link: &Link, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
         let met = self.answered(link.peer(), headers).await;
         if matches!(met, Err(BirthCheckFailure::OtherHistory(_))) {
@@ -111,29 +111,29 @@ impl TransportState {
         met
     }
 
-    /// Whether what `peer` answered with these headers may be used.
+    /// Checks the data directory ids in `peer`'s headers.
     async fn answered(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
         let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
-        // Another cluster altogether is refused in other words.
+        // A cluster id mismatch is rejected elsewhere, with a different error.
         if cluster.is_some_and(|id| id != format!("{:x}", self.identity.cluster)) {
             return Ok(());
         }
         self.known_members.meet(peer, headers).await
     }
 
-    /// Whether a message is for this member and from another.
+    /// Returns whether a message is addressed to this member and was sent by another.
     pub(crate) fn takes(&self, envelope: &Envelope) -> bool {
         envelope.to == self.identity.me && envelope.from != self.identity.me
     }
 }
 
-/// Another member, as the transport sees it.
+/// The transport's state for one peer.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
     pub(crate) urls: Arc<UrlPicker>,
     pub(crate) link: Arc<Link>,
-    /// What goes on for as long as it is a peer.
+    /// Background tasks that run until the peer is removed.
     tasks: OnceLock<Vec<AbortHandle>>,
     appends: Arc<Outbox>,
     messages: Arc<Outbox>,
@@ -149,7 +149,7 @@ impl Peer {
         }
     }
 
-    /// Nothing is said to it any more, nor heard of it.
+    /// Stops all communication with the peer.
     fn stop(&self) {
         self.tasks.get().into_iter().flatten().for_each(AbortHandle::abort);
         self.link.part();
@@ -165,7 +165,7 @@ pub(crate) struct Transport {
 }
 
 impl Transport {
-    /// Starts to dial `peers`; what they say goes into `events`.
+    /// Starts dialing `peers`. Their messages are delivered to `events`.
     pub(crate) fn start(
         shared: Arc<TransportState>,
         peers: impl IntoIterator<Item = (NodeId, Vec<Url>)>,
@@ -176,12 +176,12 @@ impl Transport {
         Arc::new(Transport { known: RwLock::new(PeerTable::new(peers.collect())), shared, events: events.clone() })
     }
 
-    /// Sends a message by the best way there is. It may be lost, as anything on a network may.
+    /// Sends a message over the best available channel. Delivery is not guaranteed.
     pub(crate) fn send(&self, to: NodeId, message: Message) {
         let Some(peer) = self.peer(to) else { return };
         let heartbeat = matches!(message.body, Body::Heartbeat { .. });
-        // Appends go over their own stream, everything else, and appends without one, over the other; what finds no stream is
-        // posted (etcd's peer.pick).
+        // Appends prefer the msgapp stream. Everything else uses the message stream, and POST is the last resort (etcd's
+        // peer.pick).
         let mut rest = PushResult::Detached(message);
         if let PushResult::Detached(message) = rest {
             rest = if msgapp::carries(&message) { peer.appends.push(message) } else { PushResult::Detached(message) };
@@ -226,7 +226,7 @@ fn start_peer(
         let reading = dial::keep_reading(shared.clone(), peer.clone(), kind);
         spawn(shared.panic_watch.task(reading)).abort_handle()
     });
-    // Nobody else sets them.
+    // Cannot fail: `tasks` is set only here.
     let _ = peer.tasks.set([&[probing.abort_handle()][..], &reading].concat());
     peer
 }

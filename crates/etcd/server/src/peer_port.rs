@@ -1,7 +1,7 @@
 //! The peer port.
 //!
-//! What it answers, and how it refuses, is etcd's to the letter: Go members match the texts, and take 410 on a stream and 403 on
-//! a POST for "you were removed", upon which they stop. "Unknown yet" is therefore always 404.
+//! Responses and errors match etcd's exactly. Go members match on the text, and treat 410 on a stream or 403 on a POST as their
+//! own removal and stop. A member that is not known yet therefore always gets 404.
 
 mod body;
 mod lease;
@@ -48,17 +48,16 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tracing::{debug, warn};
 
-/// An idle connection is closed after so long, as in etcd.
+/// Idle connection timeout, as in etcd.
 const IDLE: Duration = Duration::from_secs(5);
 
-/// How long the cluster may take to agree on the member list. A Go caller waits one second. Even a distant one must learn within
-/// that time that there was no agreement.
+/// Timeout for a linearizable read of the member list. A Go caller waits one second, and must receive the failure within that
+/// time even over a high-latency link.
 const AGREEING: Duration = Duration::from_millis(400);
 
-/// A response of the peer port.
 type PeerResponse = Response<Either<Full<Pieces>, StreamBody>>;
 
-/// The state that requests to the peer port need.
+/// State shared by the peer port's handlers.
 pub(crate) struct PeerPortState {
     transport: Arc<Transport>,
     membership: MembershipChangeHandle,
@@ -80,15 +79,15 @@ impl PeerPortState {
     }
 }
 
-/// Keeps peers waiting until the member has found out who it is.
+/// Holds off peer requests until the member has established its identity.
 #[derive(Default)]
 pub(crate) struct StartGate {
     port: OnceLock<PeerPortState>,
-    /// Whether the data directory was empty at the start.
+    /// Whether the data directory was empty at startup.
     is_empty: bool,
     /// The identity with which this member is about to bootstrap.
     unborn: OnceLock<storage::Identity>,
-    /// A peer that has dialed that identity already.
+    /// A peer that has already dialed that identity.
     early_caller: OnceLock<Url>,
 }
 
@@ -97,12 +96,12 @@ impl StartGate {
         StartGate { is_empty, ..StartGate::default() }
     }
 
-    /// Notes that this member's folder is empty. Until it has founded a cluster, it answers callers that it knows no members.
+    /// Records the identity to bootstrap with. Until the bootstrap completes, `/members` returns an empty list.
     pub(crate) fn say_unborn(&self, identity: storage::Identity) {
         let _ = self.unborn.set(identity);
     }
 
-    /// A peer in whose cluster this member exists, although it has not bootstrapped yet.
+    /// Returns a peer whose cluster already includes this not yet bootstrapped member.
     pub(crate) fn early_caller(&self) -> Option<&Url> {
         self.early_caller.get()
     }
@@ -117,14 +116,14 @@ impl StartGate {
         }
     }
 
-    /// From now on peers are served.
+    /// Starts serving peers.
     pub(crate) fn open(&self, port: PeerPortState) {
-        // A second opening would be of the same port.
+        // There is only one peer port, so repeated calls can be ignored.
         let _ = self.port.set(port);
     }
 }
 
-/// Serves the peer port, for ever.
+/// Runs the peer port's accept loop.
 pub(crate) async fn serve(listener: Listener, speech: Schemes, entrance: PortAcceptor, port: Arc<StartGate>) {
     let places = ConnectionSlots::for_peers();
     loop {
@@ -138,8 +137,8 @@ pub(crate) async fn serve(listener: Listener, speech: Schemes, entrance: PortAcc
                 });
             }
             Err(error) => {
-                // Out of file descriptors, most likely: they come back.
-                warn!(%error, "could not accept a peer's connection");
+                // Most likely a temporary shortage of file descriptors.
+                warn!(%error, "failed to accept a peer connection");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
@@ -161,7 +160,7 @@ async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Sche
             Ok::<_, Infallible>(match gate.port.get() {
                 Some(port) => answer_member(request, from, port, timed_out).await,
                 None if unborn && request.uri().path() == MEMBERS => in_json("[]\n".to_owned()),
-                // Members that start together ask each other at once whether they are known: silence would cost them a second.
+                // Members that start together query each other immediately. Not responding would delay them by a second.
                 None => {
                     gate.record_caller(request.headers());
                     let mut response = text(StatusCode::SERVICE_UNAVAILABLE, STARTING.to_owned());
@@ -176,11 +175,11 @@ async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Sche
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(IDLE);
     if let Err(error) = http.serve_connection(TokioIo::new(stream), service).await {
-        debug!(%error, "a peer's connection ended");
+        debug!(%error, "peer connection closed");
     }
 }
 
-/// Answers a request, unless the caller claims to be a member and fails the identity check.
+/// Handles a request, unless the caller claims to be a member and fails the identity check.
 async fn answer_member(
     request: Request<Incoming>,
     from: SocketAddr,
@@ -211,7 +210,7 @@ async fn answer(request: Request<Incoming>, port: &PeerPortState, timed_out: Wri
         (LEASES | LEASES_INTERNAL, &Method::POST) => about_lease(request, port).await,
         (MEMBERS, &Method::GET) => identified(port, false, members(port).await),
         (VERSION, &Method::GET) => in_json(version(port).await),
-        // Only the leader would know, and no cluster with a Quorate member is ever downgraded.
+        // Only the leader would know, but a cluster with a Quorate member is never downgraded.
         (DOWNGRADE_ENABLED, &Method::GET) => in_json("false".to_owned()),
         (HASH_KV, &Method::GET) => hash_kv(request, port).await,
         _ if path.starts_with(PROMOTE) => match *method {
@@ -238,7 +237,7 @@ fn identified(port: &PeerPortState, stream: bool, mut answer: PeerResponse) -> P
     answer
 }
 
-/// A message in a request of its own.
+/// Handles a Raft message sent by POST.
 async fn post(request: Request<Incoming>, port: &PeerPortState) -> PeerResponse {
     if let Err(refusal) = port.transport.shared.identity.check(request.headers()) {
         return refuse(refusal);
@@ -251,25 +250,26 @@ async fn post(request: Request<Incoming>, port: &PeerPortState) -> PeerResponse 
 }
 
 async fn posted(body: &[u8], incarnation: u64, port: &PeerPortState) -> Result<(), Refusal> {
-    // Whose connection it is matters only to a type that does not name its sender, and that one is answered by streams.
+    // The connection's peer id matters only for a message type that omits its sender, and streams handle that type.
     let envelope = match message::decode(NodeId(0), body).map_err(|_| Refusal::Undecodable)? {
         ReceivedMessage::LinkHeartbeat | ReceivedMessage::Ignored { .. } => return Ok(()),
         ReceivedMessage::Message(envelope) => envelope,
     };
-    // The sender is unknown, or the message is for another member. Go means 403 here and, by an accident of its types, answers 500.
+    // The sender is unknown, or the message is for another member. Go etcd intends 403 here but, by an accident of its error
+    // types, returns 500.
     let peer = port.transport.peer(envelope.from).filter(|_| port.transport.shared.takes(&envelope));
     let peer = peer.ok_or(Refusal::NotProcessed)?;
     port.transport.shared.metrics.peer_received(peer.id).inc_by(body.len() as u64);
     if let Err(why) = validate::check(&envelope.message) {
         port.transport.shared.metrics.peer_receive_failed(peer.id);
-        debug!(peer = %peer.id, %why, "did not take an entry into the log that could not be applied here");
+        debug!(peer = %peer.id, %why, "rejected a log entry that this member cannot apply");
         return Err(Refusal::Undecodable);
     }
     peer.link.deliver_posted(envelope, incarnation).await;
     Ok(())
 }
 
-/// A stream that the peer opens, to read from it.
+/// Handles a peer's request to open a stream.
 async fn stream(request: &Request<Incoming>, port: &PeerPortState, timed_out: WriteTimedOutFlag) -> Result<StreamBody, Refusal> {
     let shared = &port.transport.shared;
     shared.identity.check(request.headers())?;
@@ -292,13 +292,13 @@ async fn snapshot_post(request: Request<Incoming>, port: &PeerPortState) -> Peer
     match snapshot::receive(request, &port.transport, &port.snapshots).await {
         Ok(()) => taken(),
         Err(refused) => {
-            warn!(%refused, "did not take a peer's snapshot");
+            warn!(%refused, "rejected a snapshot from a peer");
             text(refused.status(), format!("{refused}\n"))
         }
     }
 }
 
-/// A question about a lease, from a member that does not lead.
+/// Handles a lease query forwarded by a follower.
 async fn about_lease(request: Request<Incoming>, port: &PeerPortState) -> PeerResponse {
     let internal = request.uri().path() == LEASES_INTERNAL;
     let Some(body) = body::whole(request.into_body(), &port.unread).await else {
@@ -315,9 +315,9 @@ async fn about_lease(request: Request<Incoming>, port: &PeerPortState) -> PeerRe
     }
 }
 
-/// The member list. Before the first leader is elected, it is the configured list; after that, the list that the cluster agrees on.
-/// The locally applied list is not enough: a member that has just restarted may not have applied all of its log yet. A peer that
-/// lost its disk could conclude from that list that it has never run.
+/// Returns the configured member list before the first election, and a linearizable one afterwards. A local read is not enough: a
+/// member that has just restarted may not have applied its whole log, and a peer that lost its disk could conclude from the stale
+/// list that it has never run.
 async fn members(port: &PeerPortState) -> PeerResponse {
     let members = if port.board.status().epoch > FIRST_TERM {
         tokio::time::timeout(AGREEING, port.membership.handle.agreed_members()).await.ok().flatten()
@@ -339,7 +339,7 @@ async fn members(port: &PeerPortState) -> PeerResponse {
     }
 }
 
-/// A member that does not lead was asked to promote a learner. Go reads the reasons from these statuses and texts.
+/// Handles a learner promotion forwarded by a follower. Go members match on these statuses and texts.
 async fn promote(id: &str, port: &PeerPortState) -> PeerResponse {
     let Ok(id) = id.parse() else {
         return text(StatusCode::NOT_FOUND, format!("member {id} not found in cluster\n"));
@@ -365,7 +365,7 @@ async fn promote(id: &str, port: &PeerPortState) -> PeerResponse {
     }
 }
 
-/// The checksum of the history here, by which members compare themselves.
+/// Returns the local KV hash, for the corruption check.
 async fn hash_kv(request: Request<Incoming>, port: &PeerPortState) -> PeerResponse {
     let identity = &port.transport.shared.identity;
     // A request without a cluster id is allowed: it may come from an operator with curl.
@@ -393,7 +393,7 @@ async fn version(port: &PeerPortState) -> String {
 
 fn taken() -> PeerResponse {
     let mut answer = whole(Bytes::new());
-    *answer.status_mut() = StatusCode::from_u16(TAKEN).expect("a status");
+    *answer.status_mut() = StatusCode::from_u16(TAKEN).expect("valid status code");
     answer
 }
 
@@ -410,10 +410,10 @@ fn wrong_method(allowed: &'static str) -> PeerResponse {
 }
 
 fn refuse(refusal: Refusal) -> PeerResponse {
-    text(StatusCode::from_u16(refusal.status()).expect("a status"), refusal.body().to_owned())
+    text(StatusCode::from_u16(refusal.status()).expect("valid status code"), refusal.body().to_owned())
 }
 
-/// As Go's http.Error writes it.
+/// Builds a plain-text response, as Go's http.Error does.
 fn text(status: StatusCode, words: String) -> PeerResponse {
     let mut answer = whole(words.into());
     *answer.status_mut() = status;

@@ -1,15 +1,15 @@
 //! Lowers the priority of background threads.
 
-/// On busy cores such a thread gets a third of the time of a normal one. With less, long lists starve beside many writes.
+/// Under CPU contention, a thread at this niceness gets a third of a normal thread's time. Any less starves large range reads
+/// under heavy writes.
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 5;
 
-/// Gives other threads more processor time than this one, for as long as this one lives. On Linux that is for this thread alone; where it would be for the process,
-/// nothing changes.
+/// Permanently lowers the calling thread's priority. Does nothing outside Linux, where niceness would apply to the whole process.
 pub(crate) fn give_way() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::nice(NICENESS) {
         let thread = std::thread::current();
-        tracing::debug!(error = %std::io::Error::from(error), thread = thread.name(), "a thread is as urgent as all others");
+        tracing::debug!(error = %std::io::Error::from(error), thread = thread.name(), "failed to lower thread priority");
     }
 }

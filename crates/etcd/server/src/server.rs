@@ -1,8 +1,8 @@
-//! A running member: one thread with a runtime of its own, beside those of the replica, the disk and clients.
+//! A running member: a main thread with a dedicated runtime, plus the replica, disk and client threads.
 //!
 //! ```text
-//!   listen, open the folder, found or recover ──▶ the two loops, peers, clients ──▶ announce ──▶ ready
-//!   stop: hand leadership over, stop accepting, let answers leave, end the disk's threads
+//!   listen, open the data directory, bootstrap or recover ──▶ event loops, peers, clients ──▶ announce ──▶ ready
+//!   stop: transfer leadership, stop accepting, drain responses, join the disk threads
 //! ```
 
 use crate::auth::Authenticator;
@@ -62,18 +62,18 @@ use storage::{Disk, Lock, Log};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
 
-/// How long a stopping member waits for another to lead.
+/// Timeout for the leadership transfer at shutdown.
 const HANDOVER: Duration = Duration::from_secs(2);
-/// How long it waits for news of the successor, once it does not lead any more.
+/// Time to wait for the new leader to become known after stepping down.
 const SUCCESSION: Duration = Duration::from_millis(300);
-/// How long it waits for answers to leave.
+/// Timeout for draining in-flight responses at shutdown.
 const DRAIN: Duration = Duration::from_secs(1);
-/// How long it waits until the data file holds what the log does.
+/// Timeout for flushing the data file at shutdown.
 const FLUSHING: Duration = Duration::from_secs(5);
 /// Go etcd's commit interval. A copy of an idle member's `member/snap/db` is as recent as with Go etcd.
 const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
-/// A running member. Dropping it stops it as `kill` does.
+/// A running member. Dropping it has the same effect as [`Server::kill`].
 #[derive(Debug)]
 pub struct Server {
     orders: mpsc::UnboundedSender<MemberCommand>,
@@ -99,7 +99,7 @@ struct StartInfo {
 }
 
 impl Server {
-    /// Starts a member; returns once it listens. Several may run in one process.
+    /// Starts a member and returns once it is listening. Several members may run in one process.
     pub async fn start(config: Config) -> Result<Server, StartError> {
         let (orders, received) = mpsc::unbounded_channel();
         let (ready_tell, ready) = watch::channel(false);
@@ -135,7 +135,7 @@ impl Server {
         &self.info.client_addresses
     }
 
-    /// Returns once the member has a leader and serves; false if it ended before.
+    /// Waits until the member has a leader and is serving. Returns false if it exits first.
     pub async fn ready(&self) -> bool {
         self.ready.clone().wait_for(|ready| *ready).await.is_ok()
     }
@@ -151,14 +151,13 @@ impl Server {
         ended
     }
 
-    /// Hands leadership over, then stops.
+    /// Transfers leadership, then shuts down gracefully.
     pub async fn stop(mut self) -> Result<(), FatalError> {
         let _ = self.orders.send(MemberCommand::Stop);
         self.stopped().await
     }
 
-    /// Stops as if the process had been killed, as far as that can be done within it: sockets close without a word, what was not
-    /// on its way to the disk is lost. For tests.
+    /// Simulates killing the process, for tests. Sockets close abruptly, and writes not yet submitted to the disk are lost.
     pub async fn kill(mut self) {
         let _ = self.orders.send(MemberCommand::Kill);
         let _ = self.stopped().await;
@@ -190,7 +189,8 @@ struct MemberRunner {
 type DiskThreads = Vec<JoinHandle<()>>;
 
 impl MemberRunner {
-    /// Runs the member on its own thread. This is not an `async fn`, because that is compiled in the calling crate, with all that it calls.
+    /// Runs the member on a new thread. Not an `async fn`, which would be compiled in the calling crate together with its
+    /// callees.
     fn spawn(self, ended: oneshot::Sender<Result<(), FatalError>>) -> io::Result<JoinHandle<()>> {
         std::thread::Builder::new().name(self.config.name.clone()).spawn(move || {
             let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(8).build() {
@@ -201,7 +201,7 @@ impl MemberRunner {
                 }
             };
             let (stopped, threads) = runtime.block_on(self.live());
-            // Closes every socket at once; then nobody sends to the disk's threads any more, and they end.
+            // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
             runtime.shutdown_background();
             let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
             let _ = ended.send(if panicked { Err(FatalError::Panicked) } else { stopped });
@@ -212,7 +212,7 @@ impl MemberRunner {
         let MemberRunner { config, mut started, ready, orders } = self;
         let begun = tokio::select! {
             begun = begin(&config) => begun,
-            // Nobody waits for it any more.
+            // The caller cancelled the start.
             () = started.closed() => return (Ok(()), DiskThreads::new()),
         };
         match begun {
@@ -233,11 +233,11 @@ impl MemberRunner {
     }
 }
 
-/// Writes the reason for a failed start to the journal, where the operator finds all other reasons for downtime.
+/// Records a failed start in the journal, alongside the other causes of downtime.
 fn note_refusal(config: &Config, why: &StartError) {
     let disk = Layout::of(&config.data_dir).disk(Disk::private);
     let (source, event) = (Source::Member(config.name.clone()), journal::Event::StartFailed { error: why.to_string() });
-    let line = journal::encode(&source, &event, &format!("{source} did not start: {why}"));
+    let line = journal::encode(&source, &event, &format!("{source} failed to start: {why}"));
     if let Err(fault) = Journal::add(&disk, &moment(wall().0), &line) {
         warn!(%fault, "could not write to the journal");
     }
@@ -250,7 +250,7 @@ struct RunningMemberParts {
     client_addresses: Vec<SocketAddr>,
     protocol: (ProtocolLoop, ProtocolInputs),
     replica: SpawnedLoopHandle,
-    /// Tells why the replica has stopped.
+    /// Receives the error that stopped the replica.
     replica_stopped: oneshot::Receiver<FatalError>,
     transport: Arc<Transport>,
     board: StatusBoard,
@@ -263,7 +263,7 @@ struct RunningMemberParts {
     journal: DecisionLogger,
 }
 
-/// Everything up to the moment from which the member takes part.
+/// Runs all startup steps that precede participation in the cluster.
 async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
     // Bind the ports first: if two members are configured with the same ports, the conflict shows before either touches its data.
     let panic_watch = PanicWatch::default();
@@ -290,7 +290,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
     let me = identity.member();
     let metrics = Arc::new(Metrics::new(me));
     let strangers = RejectedPeers::default();
-    let (file, births) = BirthsFile::open(&disk, me, Birth::new(unforeseen()).expect("it is never 0"))?;
+    let (file, births) = BirthsFile::open(&disk, me, Birth::new(unforeseen()).expect("random value is nonzero"))?;
     let shared = Arc::new(TransportState {
         identity: Identity::new(
             me,
@@ -310,11 +310,11 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
         removed: Notify::new(),
         panic_watch,
     });
-    // As in etcd not for a member that has just been founded: it holds nothing yet.
+    // As in etcd, skip the check on a newly bootstrapped member, which has no data yet.
     if config.initial_corrupt_check && machine.revision() > 1 {
         let members: Vec<_> = machine.members().cloned().collect();
         let checked = corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
-        // A file that cannot be read looks like another history, too.
+        // Report a read error first, since it would also cause a hash mismatch.
         machine.values_mut().take_fault().map_or(Ok(()), |fault| Err(FatalError::from(fault)))?;
         checked?;
     }
@@ -351,7 +351,7 @@ struct StorageWithoutKeyspace {
     lock: Lock,
 }
 
-/// Lets the parts know each other, and the world know them.
+/// Wires the parts together, starts their threads and opens the listeners.
 fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Listeners) -> Result<RunningMemberParts, StartError> {
     let UnconnectedMemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, board, shared } = parts;
     let metrics = shared.metrics.clone();
@@ -536,7 +536,7 @@ impl RunningMemberParts {
             () = panic_watch.panicked() => Err(FatalError::Panicked),
             order = orders.recv() => match order {
                 Some(MemberCommand::Stop) => {
-                    journal.record(journal::Event::StopRequested, "was told to stop".to_owned());
+                    journal.record(journal::Event::StopRequested, "received a shutdown request".to_owned());
                     announcing.abort();
                     tokio::select! {
                         stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
@@ -551,13 +551,13 @@ impl RunningMemberParts {
         protocol.abort();
         drop(replica);
         if let Err(why) = &stopped {
-            journal.record(journal::Event::Failed { error: why.to_string() }, format!("stopped by itself: {why}"));
+            journal.record(journal::Event::Failed { error: why.to_string() }, format!("stopped on a fatal error: {why}"));
         }
         (stopped, threads)
     }
 }
 
-/// Announces this member, then says that it is ready, in the words that scripts wait for.
+/// Publishes this member's attributes, then logs the readiness message that scripts wait for.
 async fn announce(
     handle: ReplicaHandle,
     shared: Arc<TransportState>,
@@ -573,32 +573,32 @@ async fn announce(
     ready.send_replace(true);
 }
 
-/// Leaves nobody waiting: another member leads before this one is gone, and answers that are on their way arrive.
+/// Transfers leadership and drains in-flight responses before the member exits.
 async fn farewell(handle: &ReplicaHandle, watches: &WatchHandle, board: &StatusBoard, listeners: &Listeners) {
     if board.status().role == Role::Leader {
         tokio::select! {
             handed = handle.transfer(None) => match handed {
-                Ok(()) => info!("handed leadership over"),
-                Err(NoAnswer::Refused(Refusal::BadTransferee)) => info!("no other member could lead"),
-                Err(why) => info!(?why, "nobody took leadership over"),
+                Ok(()) => info!("transferred leadership"),
+                Err(NoAnswer::Refused(Refusal::BadTransferee)) => info!("skipped leadership transfer: no eligible member"),
+                Err(why) => info!(?why, "leadership transfer failed"),
             },
-            () = led_no_more(board) => info!("leads no more"),
-            () = tokio::time::sleep(HANDOVER) => warn!("nobody took leadership over in time"),
+            () = led_no_more(board) => info!("stepped down as leader"),
+            () = tokio::time::sleep(HANDOVER) => warn!("leadership transfer timed out"),
         }
     }
     listeners.close();
-    // These would stay for as long as they are let.
+    // Watch streams would otherwise stay open indefinitely.
     watches.tell(WatchCommand::Stop);
     if tokio::time::timeout(DRAIN, listeners.drained()).await.is_err() {
         info!("some clients were still connected");
     }
-    // The log has all of it; but the next start is quicker if the data file has, too.
+    // The WAL already has everything, but flushing the data file speeds up the next start.
     if tokio::time::timeout(FLUSHING, handle.settle()).await.is_err() {
-        info!("the data file lags behind the log");
+        info!("timed out flushing the data file; it lags behind the log");
     }
 }
 
-/// Returns when this member has not led for a moment: with a successor, the hand-over itself has ended by then.
+/// Completes shortly after this member steps down. A successful leadership transfer will have finished by then.
 async fn led_no_more(board: &StatusBoard) {
     let mut leadership = board.leadership();
     while board.status().role == Role::Leader {
@@ -609,7 +609,7 @@ async fn led_no_more(board: &StatusBoard) {
     tokio::time::sleep(SUCCESSION).await;
 }
 
-/// Returns when the order to kill comes, or nobody can give orders any more.
+/// Completes on a kill command, or when the command channel closes.
 async fn killed(orders: &mut mpsc::UnboundedReceiver<MemberCommand>) {
     while let Some(order) = orders.recv().await {
         if order == MemberCommand::Kill {

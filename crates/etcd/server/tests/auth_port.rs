@@ -1,4 +1,4 @@
-//! Users, roles and log-ins: what clients hear of them, and what each caller may do.
+//! Authentication and authorization, tested through the client API.
 
 use crate::support::Cluster;
 use etcd_wire::pb::authpb::{Permission, UserAddOptions};
@@ -20,7 +20,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 fn said(result: Result<impl Sized, Status>) -> (Code, String) {
-    let status = result.err().expect("an error");
+    let status = result.err().expect("request should fail");
     (status.code(), status.message().to_owned())
 }
 
@@ -55,7 +55,7 @@ async fn there_are_no_users_and_no_roles_at_first() {
     assert_eq!(said(auth.user_add(nobody).await), invalid("user name is empty"));
 }
 
-/// Brings a token, if there is one.
+/// Attaches an optional auth token to each request.
 #[derive(Clone)]
 struct Token(Option<MetadataValue<Ascii>>);
 
@@ -71,7 +71,7 @@ impl tonic::service::Interceptor for Token {
 type Link = InterceptedService<Channel, Token>;
 
 fn with(channel: &Channel, token: Option<&str>) -> Link {
-    InterceptedService::new(channel.clone(), Token(token.map(|token| token.parse().expect("text"))))
+    InterceptedService::new(channel.clone(), Token(token.map(|token| token.parse().expect("token is ASCII"))))
 }
 
 async fn log_in(channel: &Channel, name: &str, password: &str) -> Result<String, Status> {
@@ -79,7 +79,7 @@ async fn log_in(channel: &Channel, name: &str, password: &str) -> Result<String,
     Ok(AuthClient::new(channel.clone()).authenticate(request).await?.into_inner().token)
 }
 
-/// Calls one method of each kind; each with the code that it answered.
+/// Calls one RPC of each kind, and returns the labeled status codes.
 async fn knock(link: &Link) -> Vec<(&'static str, Code)> {
     fn code(result: Result<impl Sized, Status>) -> Code {
         result.err().map_or(Code::Ok, |status| status.code())
@@ -105,16 +105,16 @@ async fn knock(link: &Link) -> Vec<(&'static str, Code)> {
     };
     vec![
         ("read own", code(kv.range(range("own/a")).await)),
-        ("read own here", code(kv.range(pb::RangeRequest { serializable: true, ..range("own/a") }).await)),
+        ("serializable read own", code(kv.range(pb::RangeRequest { serializable: true, ..range("own/a") }).await)),
         ("read others'", code(kv.range(range("secret")).await)),
         ("write own", code(kv.put(put("own/a")).await)),
         ("write others'", code(kv.put(put("secret")).await)),
-        ("write within own", code(kv.txn(wrapped(pb::request_op::Request::RequestPut(put("own/b")))).await)),
-        ("write within others'", code(kv.txn(wrapped(pb::request_op::Request::RequestPut(put("secret")))).await)),
+        ("nested write own", code(kv.txn(wrapped(pb::request_op::Request::RequestPut(put("own/b")))).await)),
+        ("nested write others'", code(kv.txn(wrapped(pb::request_op::Request::RequestPut(put("secret")))).await)),
         ("delete own", code(kv.delete_range(delete).await)),
         ("grant", code(lease.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await)),
-        ("look at a lease", code(lease.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: false }).await)),
-        ("look at its keys", code(lease.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: true }).await)),
+        ("lease TTL", code(lease.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: false }).await)),
+        ("lease keys", code(lease.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: true }).await)),
         ("renew", code(renewed)),
         ("list leases", code(lease.lease_leases(pb::LeaseLeasesRequest {}).await)),
         ("status", code(maintenance.status(pb::StatusRequest::default()).await)),
@@ -130,14 +130,14 @@ async fn knock(link: &Link) -> Vec<(&'static str, Code)> {
     ]
 }
 
-/// Locks, and gives back.
+/// Acquires and releases a lock.
 async fn lock(link: &Link, name: &str) -> Result<(), Status> {
     let mut client = LockClient::new(link.clone());
     let locked = client.lock(LockRequest { name: name.to_owned().into(), lease: 0 }).await?.into_inner();
     client.unlock(UnlockRequest { key: locked.key }).await.map(drop)
 }
 
-/// What the first response to a watch gives as its reason.
+/// Creates a watch, and returns the `cancel_reason` of its first response.
 async fn watch(link: &Link, key: &str, range_end: &str) -> String {
     let create =
         pb::WatchCreateRequest { key: key.to_owned().into(), range_end: range_end.to_owned().into(), ..Default::default() };
@@ -148,7 +148,7 @@ async fn watch(link: &Link, key: &str, range_end: &str) -> String {
     answer.cancel_reason
 }
 
-/// `alice` may read and write what begins with `own/`, `root` everything.
+/// Enables auth. `alice` can read and write the `own/` prefix, and `root` has full access.
 async fn secure(channel: &Channel) {
     let mut auth = AuthClient::new(channel.clone());
     for (name, role) in [("root", "root"), ("alice", "owner")] {
@@ -172,7 +172,7 @@ async fn everybody_may_do_what_his_roles_permit_at_every_member() {
     let channels = [0, 1, 2].map(|index| cluster.client(index).channel);
     secure(&channels[0]).await;
 
-    // A stranger hears the same from each method.
+    // Every RPC rejects an anonymous caller.
     let strangers = knock(&with(&channels[0], None)).await;
     let refused = |name: &str| if name == "lock own" { Code::Unknown } else { Code::InvalidArgument };
     let unexpected: Vec<_> = strangers.into_iter().filter(|(name, code)| *code != refused(name)).collect();
@@ -180,13 +180,13 @@ async fn everybody_may_do_what_his_roles_permit_at_every_member() {
     assert_eq!(said(log_in(&channels[0], "alice", "wrong").await).0, Code::InvalidArgument);
     assert_eq!(said(log_in(&channels[0], "carol", "").await).0, Code::InvalidArgument);
 
-    // A token from one member is good at the others, at once.
+    // A token issued by one member is immediately valid on the others.
     let alice = log_in(&channels[0], "alice", "alice's").await.unwrap();
     let denied = [
         "read others'",
         "write others'",
-        "write within others'",
-        "look at its keys",
+        "nested write others'",
+        "lease keys",
         "renew",
         "list leases",
         "compact",
@@ -215,20 +215,20 @@ async fn everybody_may_do_what_his_roles_permit_at_every_member() {
         .collect();
     assert_eq!(unexpected, []);
 
-    // Another password ends log-ins, at each member as soon as it knows.
+    // A password change invalidates the user's tokens as soon as each member applies it.
     let mut auth = AuthClient::new(with(&channels[0], Some(&root)));
     let change = pb::AuthUserChangePasswordRequest { name: "alice".into(), password: "new".into(), ..Default::default() };
     auth.user_change_password(change).await.unwrap();
     let own = || pb::RangeRequest { key: "own/a".into(), ..Default::default() };
     for channel in &channels {
-        // A read that a quorum confirms, so that this one has caught up.
+        // A linearizable read ensures that this member has caught up.
         KvClient::new(with(channel, Some(&root))).range(own()).await.unwrap();
         let answer = said(KvClient::new(with(channel, Some(&alice))).range(own()).await);
         assert_eq!(answer, (Code::Unauthenticated, "etcdserver: invalid auth token".to_owned()));
     }
     assert!(watch(&with(&channels[0], Some(&alice)), "own/a", "").await.contains("invalid auth token"));
 
-    // All of it is there after a stop and after a kill.
+    // Auth state survives both a clean shutdown and a kill.
     for index in 0..3 {
         if index == 0 { cluster.stop(index).await } else { cluster.kill(index).await }
     }

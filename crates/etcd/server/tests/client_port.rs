@@ -1,4 +1,4 @@
-//! What clients hear: gRPC's codes and etcd's texts, and plain HTTP on the same port.
+//! The client port: gRPC status codes, etcd's error messages, and the plain HTTP endpoints.
 
 use crate::support::Cluster;
 use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
@@ -25,7 +25,7 @@ use tonic::codec::CompressionEncoding;
 use tonic::{Code, Request, Status};
 
 fn said(result: Result<impl Sized, Status>) -> (Code, String) {
-    let status = result.err().expect("an error");
+    let status = result.err().expect("request should fail");
     (status.code(), status.message().to_owned())
 }
 
@@ -101,7 +101,7 @@ async fn requests_may_be_compressed() {
     let put = PutRequest { key: "a".into(), value: "x".repeat(1_000_000).into(), ..PutRequest::default() };
     kv.put(put.clone()).await.unwrap();
     assert_eq!(client.value("a").await.len(), 1_000_000);
-    // Every service takes it; that something is refused is for another reason.
+    // Every service accepts gzip. A request may fail for other reasons, but not with Unimplemented.
     let channel = || client.channel.clone();
     macro_rules! compressed {
         ($client:ident, $call:ident, $request:expr) => {
@@ -117,7 +117,7 @@ async fn requests_may_be_compressed() {
     compressed!(LockClient, unlock, UnlockRequest::default());
     compressed!(ElectionClient, leader, LeaderRequest::default());
     compressed!(HealthClient, check, HealthCheckRequest::default());
-    // What is small on the wire is as large as it is.
+    // The size limit applies after decompression.
     let refused = kv.put(PutRequest { value: vec![7; 100_000_000].into(), ..put }).await;
     let words = "grpc: received message after decompression larger than max (2097153 vs. 2097152)";
     assert_eq!(said(refused), (Code::ResourceExhausted, words.to_owned()));
@@ -132,11 +132,11 @@ async fn the_server_as_a_whole_serves_and_no_service_has_a_state_of_its_own() {
     let serving = i32::from(ServingStatus::Serving);
     assert_eq!(health.check(about("")).await.unwrap().into_inner().status, serving);
     assert_eq!(said(health.check(about("etcdserverpb.KV")).await), (Code::NotFound, "unknown service".to_owned()));
-    // Whoever watches learns of a change, and that may take for ever.
+    // The stream stays open indefinitely, waiting for a status change.
     let first = async |service: &str| {
         let mut states = health.clone().watch(about(service)).await.unwrap().into_inner();
         let first = states.message().await.unwrap().unwrap().status;
-        assert!(timeout(Duration::from_millis(100), states.message()).await.is_err(), "it is still open");
+        assert!(timeout(Duration::from_millis(100), states.message()).await.is_err(), "stream must stay open");
         first
     };
     assert_eq!(first("").await, serving);
@@ -155,7 +155,7 @@ async fn headers_say_who_answers_and_when() {
 
     let list = ClusterClient::new(client.channel.clone()).member_list(MemberListRequest { linearizable: true }).await.unwrap();
     let list = list.into_inner();
-    assert_eq!(list.header.unwrap().revision, 0, "the one header without a revision");
+    assert_eq!(list.header.unwrap().revision, 0, "MemberList header must have no revision");
     assert_eq!(list.members[0].name, "m1");
     assert_eq!(list.members[0].client_ur_ls, [format!("http://{}", cluster.address(0))]);
 }
@@ -196,7 +196,7 @@ async fn a_member_without_a_leader_says_so_where_it_is_asked_to() {
     assert_eq!(said(HealthClient::new(cluster.client(0).channel).check(request).await), refusal);
 
     let here = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
-    assert_eq!(kv.range(here).await.unwrap().into_inner().count, 0, "its own state it may tell");
+    assert_eq!(kv.range(here).await.unwrap().into_inner().count, 0, "serializable reads need no leader");
     assert_eq!(cluster.client(0).status().await.unwrap().errors, ["etcdserver: no leader"]);
     let health = (503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n".to_owned());
     assert_eq!(get(&cluster, "/health").await, health);
@@ -204,7 +204,6 @@ async fn a_member_without_a_leader_says_so_where_it_is_asked_to() {
     assert_eq!(get(&cluster, "/livez").await, (200, "ok\n".to_owned()));
 }
 
-/// What a counter shows.
 async fn counted(cluster: &Cluster, metric: &str) -> u64 {
     let (_, metrics) = get(cluster, "/metrics").await;
     let value = metrics.lines().find_map(|line| line.strip_prefix(metric)?.strip_prefix(' ')?.parse().ok());
@@ -234,7 +233,7 @@ async fn large_reads_that_wait_for_a_leader_keep_nobody_from_reading_here() {
     let here = RangeRequest { serializable: true, ..everything };
     let answer = kv.clone().range(here).await.unwrap().into_inner();
     assert_eq!(answer.count, 0);
-    assert!(waiting.iter().all(|read| !read.is_finished()), "they wait for their quorum still");
+    assert!(waiting.iter().all(|read| !read.is_finished()), "linearizable reads must still be waiting for a quorum");
     for read in waiting {
         read.abort();
     }
@@ -249,7 +248,7 @@ async fn answers_that_nobody_has_taken_count_before_more_are_made() {
         client.put(&format!("large/{key}"), &"x".repeat(1 << 20)).await.unwrap();
     }
     client.put("small", "x").await.unwrap();
-    // Few keys are asked for, and nobody knows how large they are. All ask at once, here and of the quorum.
+    // A small key limit hides the response size. Send the requests concurrently, in both consistency modes.
     let kv = KvClient::new(client.channel.clone()).max_decoding_message_size(usize::MAX);
     for serializable in [false, true] {
         let few = RangeRequest {
@@ -275,8 +274,8 @@ async fn answers_that_nobody_has_taken_count_before_more_are_made() {
                 }
             }
         }
-        assert!((1..64).contains(&refused), "{refused} of 64 were refused");
-        // They were taken, and there is room again.
+        assert!((1..64).contains(&refused), "{refused} of 64 were rejected");
+        // The responses have been read, so the budget is free again.
         assert_eq!(kv.clone().range(few).await.unwrap().into_inner().kvs.len(), KEYS);
     }
     assert_eq!(client.get("small").await.unwrap().count, 1);

@@ -1,4 +1,4 @@
-//! Members in this process, over real sockets and a real disk: what a cluster survives.
+//! Fault tolerance of an in-process cluster, with real sockets and a real disk.
 
 use crate::support::{Client, Cluster, local};
 use etcd_server::{Config, FatalError};
@@ -43,22 +43,22 @@ async fn a_killed_leader_is_replaced_at_once() {
         attempts += 1;
     }
     let took = killed.elapsed();
-    // By silence alone it would take one to two election timeouts, of a second each.
+    // Timeout-based failure detection alone would take one to two election timeouts of 1 s each.
     assert!(took < Duration::from_millis(800), "the first put after the kill took {took:?} and {attempts} attempts");
     assert_eq!(survivor.value("before").await, "1");
 
     cluster.run(leader).await;
     assert!(cluster.members[leader].as_ref().unwrap().ready().await);
     assert_eq!(cluster.client(leader).value("after").await, "2");
-    // What a person reads in the morning: 2026-12-18T16:49:07Z m2 …
+    // Journal lines must be readable by an operator: 2026-12-18T16:49:07Z m2 …
     for config in &cluster.configs {
-        let journal = std::fs::read_to_string(config.data_dir.join("member/journal")).expect("it has one");
+        let journal = std::fs::read_to_string(config.data_dir.join("member/journal")).expect("read journal");
         assert!(journal.lines().count() > 1, "{journal}");
         for line in journal.lines().filter(|line| !line.is_empty()) {
-            let (sentence, _) = line.split_once('\t').expect("an event");
-            let (time, rest) = sentence.split_once(' ').expect("a time");
+            let (sentence, _) = line.split_once('\t').expect("line has an event");
+            let (time, rest) = sentence.split_once(' ').expect("line has a timestamp");
             assert!(time.contains('T') && time.ends_with('Z') && rest.starts_with(&format!("{} ", config.name)), "{line}");
-            // An id stands at most behind the name, or is the cluster's.
+            // Apart from the cluster id, ids may appear only in parentheses after a name.
             let rest = rest.split_once("in cluster ").map_or(rest, |(_, cluster)| cluster.split_once(' ').unwrap_or_default().1);
             let plain: String = rest.split('(').map(|part| part.split_once(')').map_or(part, |(_, after)| after)).collect();
             let is_id = |word: &str| word.len() > 12 && word.bytes().all(|letter| letter.is_ascii_hexdigit());
@@ -75,12 +75,12 @@ async fn who_is_told_to_stop_hands_leadership_over_first() {
     survivor.put("a", "1").await.unwrap();
     let term = survivor.status().await.unwrap().raft_term;
     cluster.stop(leader).await;
-    survivor.put("a", "2").await.expect("there is a leader already");
-    assert_eq!(survivor.status().await.unwrap().raft_term, term + 1, "one election, and no more");
+    survivor.put("a", "2").await.expect("a new leader is already elected");
+    assert_eq!(survivor.status().await.unwrap().raft_term, term + 1, "expected exactly one election");
 }
 
-/// Writes ascending numbers under one key, through whichever member answers, until told to stop; returns the last one that was
-/// acknowledged, and the last one that was tried.
+/// Writes increasing numbers to `key` until stopped, failing over between members. Returns the last acknowledged and the last
+/// attempted number.
 async fn count_up(key: String, clients: Vec<Client>, stop: watch::Receiver<bool>) -> (u64, u64) {
     let (mut acknowledged, mut number) = (0, 0);
     let mut at = key.len();
@@ -115,16 +115,16 @@ async fn nothing_acknowledged_is_lost_while_leaders_die_under_load() {
     for (key, counter) in counters {
         let (acknowledged, tried) = counter.await.unwrap();
         let found: u64 = clients[0].value(&key).await.parse().unwrap();
-        assert!(acknowledged > 0, "nobody served {key}");
+        assert!(acknowledged > 0, "no write to {key} was acknowledged");
         assert!((acknowledged..=tried).contains(&found), "{key}: acknowledged {acknowledged}, found {found}, tried {tried}");
     }
     let mut hashes = Vec::new();
     for client in clients {
-        client.get("any").await.expect("it has caught up by then");
+        client.get("any").await.expect("linearizable read succeeds");
         let hash = MaintenanceClient::new(client.channel).hash_kv(HashKvRequest { revision: 0 }).await.unwrap().into_inner();
         hashes.push((hash.header.unwrap().revision, hash.hash));
     }
-    assert!(hashes.iter().all(|hash| *hash == hashes[0]), "members hold different things: {hashes:?}");
+    assert!(hashes.iter().all(|hash| *hash == hashes[0]), "member hashes diverge: {hashes:?}");
 }
 
 #[tokio::test]
@@ -166,7 +166,7 @@ async fn a_power_failure_takes_nothing_that_was_acknowledged() {
     }
 }
 
-/// A cluster, and a member of it that lagged so far behind that it was sent a snapshot.
+/// Starts a cluster and makes one member catch up from a snapshot. Returns the cluster and that member's index.
 async fn with_a_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) {
     let mut cluster = Cluster::start(3, |config| {
         config.snapshot_count = 20;
@@ -184,7 +184,7 @@ async fn with_a_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) {
     assert!(cluster.members[lagging].as_ref().unwrap().ready().await);
     assert_eq!(cluster.client(lagging).value("counter").await, "99");
     let (_, metrics) = cluster.http(cluster.leader().await, "/metrics").await;
-    assert!(metrics.contains("etcd_network_snapshot_send_success{"), "it caught up without a snapshot");
+    assert!(metrics.contains("etcd_network_snapshot_send_success{"), "member caught up without a snapshot");
     (cluster, lagging)
 }
 
@@ -192,7 +192,7 @@ async fn with_a_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) {
 async fn who_lags_behind_the_log_gets_a_snapshot() {
     let (mut cluster, lagging) = with_a_snapshot(|_| {}).await;
 
-    // It goes on from there, also after a restart of its own.
+    // Replication continues after the snapshot, even across a restart.
     cluster.client((lagging + 1) % 3).put("counter", "100").await.unwrap();
     cluster.kill(lagging).await;
     cluster.run(lagging).await;
@@ -203,7 +203,7 @@ async fn who_lags_behind_the_log_gets_a_snapshot() {
 #[tokio::test]
 async fn a_snapshot_finds_the_url_that_answers() {
     with_a_snapshot(|config| {
-        // Nobody listens on the first URL of any member. These stay the first however they are sorted.
+        // Each member's first peer URL is unreachable. These ports come first in any sort order.
         for (spec, port) in config.initial_cluster.iter_mut().zip([1, 10, 100]) {
             spec.peer_urls.insert(0, local(port));
             if spec.name == config.name {
@@ -219,11 +219,11 @@ async fn a_member_that_lost_its_disk_does_not_come_back_under_its_id() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.kill(2).await;
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
-    let error = etcd_server::Server::start(cluster.configs[2].clone()).await.expect_err("it must not start");
+    let error = etcd_server::Server::start(cluster.configs[2].clone()).await.expect_err("startup must fail");
     assert!(error.to_string().contains("has already been bootstrapped"), "{error}");
 }
 
-/// With the others out of reach nobody can say whether it is known: it must not take part before somebody does.
+/// While its peers are down, a member cannot check whether it was already bootstrapped, so it must not participate.
 #[tokio::test]
 async fn a_member_that_lost_its_disk_waits_for_somebody_who_may_know_it() {
     let mut cluster = Cluster::start(3, |_| {}).await;
@@ -232,10 +232,10 @@ async fn a_member_that_lost_its_disk_waits_for_somebody_who_may_know_it() {
     }
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
     let stranger = tokio::spawn(etcd_server::Server::start(cluster.configs[2].clone()));
-    // One who lived with it, but may have forgotten how that ended, is not enough; once two agree, they know.
+    // One former peer is not enough, since its state may be incomplete. Two that agree are.
     cluster.run(0).await;
     cluster.run(1).await;
-    let error = stranger.await.unwrap().expect_err("it must not start");
+    let error = stranger.await.unwrap().expect_err("startup must fail");
     assert!(error.to_string().contains("has already been bootstrapped"), "{error}");
 }
 
@@ -244,12 +244,12 @@ async fn a_port_that_is_taken_is_named() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut other = Cluster::planned(1, |_| {});
     other.configs[0].listen_client_urls = cluster.configs[0].listen_client_urls.clone();
-    let error = etcd_server::Server::start(other.configs[0].clone()).await.expect_err("it must not start");
+    let error = etcd_server::Server::start(other.configs[0].clone()).await.expect_err("startup must fail");
     let wanted = format!("cannot listen on http://{}: ", cluster.address(0));
     assert!(error.to_string().starts_with(&wanted), "{error}");
 }
 
-/// Whoever follows etcd's guide makes room and then disarms the alarm: it has to be there until then.
+/// etcd's guide says to free space and then disarm the alarm, so the alarm must persist until then.
 #[tokio::test]
 async fn an_alarm_that_there_is_no_room_clears_itself_but_not_at_once() {
     for (patience, clears) in [(Duration::ZERO, true), (Duration::from_secs(60), false)] {
@@ -260,13 +260,13 @@ async fn an_alarm_that_there_is_no_room_clears_itself_but_not_at_once() {
         let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm: AlarmType::Nospace.into() };
         MaintenanceClient::new(client.channel.clone()).alarm(request).await.unwrap();
         assert_eq!(client.put("a", "2").await.unwrap_err().message(), "etcdserver: mvcc: database space exceeded");
-        // The member looks at its alarm every second.
+        // The member rechecks its alarm every second.
         tokio::time::sleep(Duration::from_millis(2500)).await;
         assert_eq!(client.put("a", "3").await.is_ok(), clears, "{patience:?}");
     }
 }
 
-/// In etcd whatever lifts NOSPACE lifts what CORRUPT forbids, and there it is always somebody who decides to.
+/// In etcd, disarming NOSPACE also lifts the CORRUPT restrictions, but there it is always an operator's decision.
 #[tokio::test]
 async fn that_there_is_room_again_does_not_end_what_an_accusation_forbids() {
     let cluster = Cluster::start(1, |config| {
@@ -281,7 +281,7 @@ async fn that_there_is_room_again_does_not_end_what_an_accusation_forbids() {
     };
     change(AlarmAction::Activate, me, AlarmType::Nospace).await;
     change(AlarmAction::Activate, 1, AlarmType::Corrupt).await;
-    // The member looks at its alarm every second.
+    // The member rechecks its alarm every second.
     tokio::time::sleep(Duration::from_millis(2500)).await;
     let refused = client.put("a", "2").await.unwrap_err();
     assert_eq!(refused.message(), "etcdserver: corrupt cluster");
@@ -291,10 +291,10 @@ async fn that_there_is_room_again_does_not_end_what_an_accusation_forbids() {
 
 #[tokio::test]
 async fn a_task_that_panics_beside_the_loop_ends_the_member() {
-    // No clock goes so far: the task that compares checksums panics with the first look at it.
+    // This interval overflows the clock, so the hash check task panics on its first poll.
     let mut cluster = Cluster::planned(1, |config| config.compact_hash_check_time = Duration::MAX);
     cluster.run(0).await;
     let ended =
-        tokio::time::timeout(Duration::from_secs(30), cluster.members[0].as_mut().unwrap().stopped()).await.expect("it ends");
+        tokio::time::timeout(Duration::from_secs(30), cluster.members[0].as_mut().unwrap().stopped()).await.expect("member stops");
     assert!(matches!(ended, Err(FatalError::Panicked)), "{ended:?}");
 }

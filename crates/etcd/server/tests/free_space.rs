@@ -1,4 +1,4 @@
-//! A member gives the space that a compaction frees back to the file system.
+//! Space freed by compaction is returned to the file system.
 
 use crate::support::Cluster;
 use etcd_wire::pb::etcdserverpb::CompactionRequest;
@@ -15,11 +15,11 @@ async fn a_large_compaction_leaves_holes_without_being_asked_to() {
     let wait_until = async |holds: fn(u64) -> bool| {
         let (begun, megabytes) = (Instant::now(), || (file.metadata().unwrap().blocks() * 512) >> 20);
         while !holds(megabytes()) {
-            assert!(begun.elapsed() < Duration::from_secs(60), "the data file takes {} MiB", megabytes());
+            assert!(begun.elapsed() < Duration::from_secs(60), "data file occupies {} MiB", megabytes());
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    // A file system that compresses leaves at least half of it.
+    // Random hex, which a compressing file system can shrink by at most half.
     let noise: String =
         (0..62_500_u32).map(|number| format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(number))).collect();
     for _ in 0..64 {

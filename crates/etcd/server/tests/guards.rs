@@ -1,4 +1,4 @@
-//! The guards of the client port, and deadlines, on each transport.
+//! Admission checks and deadlines of the client port, on each transport.
 
 use crate::support::transports::{LOCK, Outcome, PUT, TRANSPORTS, Transport, WATCH};
 use crate::support::{Cluster, free_port, local};

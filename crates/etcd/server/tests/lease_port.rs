@@ -1,4 +1,4 @@
-//! Keep-alives as clients stream them, and leases as peers ask for them.
+//! Lease keep-alive streams from clients, and lease requests from peers.
 
 use crate::support::{Client, Cluster};
 use bytes::Bytes;
@@ -31,18 +31,18 @@ impl KeepAlive {
         let (asks, requests) = mpsc::unbounded_channel();
         let mut request = Request::new(UnboundedReceiverStream::new(requests));
         if requires_leader {
-            request.metadata_mut().insert("hasleader", "true".parse().expect("a value"));
+            request.metadata_mut().insert("hasleader", "true".parse().expect("valid metadata value"));
         }
         let answers = LeaseClient::new(client.channel.clone()).lease_keep_alive(request).await?.into_inner();
         Ok(KeepAlive { asks, answers })
     }
 
     fn ask(&self, id: i64) {
-        self.asks.send(LeaseKeepAliveRequest { id }).expect("an open stream");
+        self.asks.send(LeaseKeepAliveRequest { id }).expect("stream is open");
     }
 
     async fn next(&mut self) -> Result<Option<(i64, i64)>, Status> {
-        let message = timeout(Duration::from_secs(30), self.answers.message()).await.expect("within half a minute");
+        let message = timeout(Duration::from_secs(30), self.answers.message()).await.expect("response within 30 s");
         Ok(message?.map(|answer| (answer.id, answer.ttl)))
     }
 }
@@ -52,16 +52,16 @@ async fn grant(client: &Client, id: i64, ttl: i64) -> Result<i64, Status> {
     Ok(granted.id)
 }
 
-/// Posts to a member's peer port; the status, and the body.
+/// Sends a POST to a member's peer port. Returns the status and body.
 async fn post(cluster: &Cluster, member: usize, path: &str, body: &[u8]) -> (u16, Vec<u8>) {
     let url = cluster.configs[member].listen_peer_urls[0].to_string();
-    let mut socket = TcpStream::connect(url.trim_start_matches("http://")).await.expect("a member that listens");
+    let mut socket = TcpStream::connect(url.trim_start_matches("http://")).await.expect("connect to peer port");
     let head = format!("POST {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
-    socket.write_all(&[head.as_bytes(), body].concat()).await.expect("a member that reads");
+    socket.write_all(&[head.as_bytes(), body].concat()).await.expect("write request");
     let mut answer = Vec::new();
-    socket.read_to_end(&mut answer).await.expect("a member that answers");
-    let end = answer.windows(4).position(|window| window == b"\r\n\r\n").expect("a head") + 4;
-    let status = str::from_utf8(&answer[9..12]).expect("a status").parse().expect("a number");
+    socket.read_to_end(&mut answer).await.expect("read response");
+    let end = answer.windows(4).position(|window| window == b"\r\n\r\n").expect("response has headers") + 4;
+    let status = str::from_utf8(&answer[9..12]).expect("status code is UTF-8").parse().expect("status code is numeric");
     (status, answer[end..].to_vec())
 }
 
@@ -78,7 +78,7 @@ async fn keep_alives_of_one_stream_are_answered_in_order_also_for_leases_that_ar
             }
             ids
         };
-        assert!(ids.iter().all(|&id| id > 0), "chosen ids are positive");
+        assert!(ids.iter().all(|&id| id > 0), "generated ids must be positive");
         let mut stream = KeepAlive::open(&client, true).await.unwrap();
         for &id in &ids {
             stream.ask(id);
@@ -86,12 +86,12 @@ async fn keep_alives_of_one_stream_are_answered_in_order_also_for_leases_that_ar
         }
         for &id in &ids {
             assert_eq!(stream.next().await.unwrap(), Some((id, 60)));
-            assert_eq!(stream.next().await.unwrap(), Some((-id, 0)), "unknown: no error");
+            assert_eq!(stream.next().await.unwrap(), Some((-id, 0)), "an unknown lease must return TTL 0");
         }
         let KeepAlive { asks, answers } = stream;
         drop(asks);
         let mut stream = KeepAlive { asks: mpsc::unbounded_channel().0, answers };
-        assert_eq!(stream.next().await.unwrap(), None, "who asks no more is told no more");
+        assert_eq!(stream.next().await.unwrap(), None, "a half-close must end the stream");
     }
 }
 
@@ -160,7 +160,7 @@ async fn peers_are_told_of_leases_in_the_words_of_etcd() {
     }
 }
 
-/// While a member is accused no lease can be revoked, so those that ran out stay.
+/// While a CORRUPT alarm is active, leases cannot be revoked, so expired ones remain.
 #[tokio::test]
 async fn leases_that_ran_out_keep_no_other_from_being_renewed_through_a_follower() {
     const LATE: i64 = 40;
@@ -178,7 +178,7 @@ async fn leases_that_ran_out_keep_no_other_from_being_renewed_through_a_follower
         async move { maintenance.alarm(request).await.unwrap() }
     };
     alarm(AlarmAction::Activate).await;
-    // The shortest life that is granted here is two seconds.
+    // The minimum TTL in this configuration is 2 s.
     sleep(Duration::from_secs(4)).await;
     let mut late = KeepAlive::open(&client, false).await.unwrap();
     for id in 1..=LATE {
@@ -189,9 +189,9 @@ async fn leases_that_ran_out_keep_no_other_from_being_renewed_through_a_follower
         let begin = Instant::now();
         healthy.ask(HEALTHY);
         assert_eq!(healthy.next().await.unwrap(), Some((HEALTHY, 60)));
-        assert!(begin.elapsed() < Duration::from_secs(2), "after {:?}", begin.elapsed());
+        assert!(begin.elapsed() < Duration::from_secs(2), "renewal took {:?}", begin.elapsed());
         sleep(Duration::from_millis(100)).await;
     }
     alarm(AlarmAction::Deactivate).await;
-    assert_eq!(late.next().await.unwrap(), Some((1, 0)), "now it is gone");
+    assert_eq!(late.next().await.unwrap(), Some((1, 0)), "the expired lease must now be revoked");
 }

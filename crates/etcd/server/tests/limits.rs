@@ -51,7 +51,7 @@ async fn messages_have_the_same_limits_on_every_transport() {
             assert_eq!(transport.call(cluster.address(0), rpc, &json, &[]).await, outcome, "{transport:?} {json:.60}");
         }
     }
-    // JSON text may be half as long again, whatever it encodes.
+    // The limit for JSON text is 1.5 times the message limit, regardless of content.
     for (rpc, json) in [(PUT, KEY.to_owned()), (WATCH, watch(9))] {
         for (bytes, outcome) in [(limit * 3 / 2, Outcome::Served), (limit * 3 / 2 + 1, exhausted)] {
             let padded = ["{", &" ".repeat(bytes - json.len()), &json[1..]].concat();
@@ -99,13 +99,13 @@ async fn incomplete_stream_messages_count_against_the_memory_limit() {
         tokio::spawn(connection);
         let (head, body) = transport.request(WATCH, &watch, &[]).into_parts();
         let part: Bytes = body.collect().await.unwrap().to_bytes().slice(..2_000_000);
-        // One more than fit into 128 MiB.
+        // One more call than fits in 128 MiB.
         let mut calls = FuturesUnordered::from_iter((0..68).map(|_| {
             let body = stream::iter([Ok::<_, Infallible>(Frame::data(part.clone()))]).chain(stream::pending());
             let response = sender.send_request(hyper::Request::from_parts(head.clone(), StreamBody::new(body)));
             async { response.await.unwrap().collect().await.unwrap() }
         }));
-        let rejected = timeout(TIMEOUT, calls.next()).await.expect("a rejected call").unwrap();
+        let rejected = timeout(TIMEOUT, calls.next()).await.expect("one call is rejected").unwrap();
         assert!(format!("{rejected:?}").replace("%20", " ").contains("too many requests"), "{rejected:?}");
         cluster.client(0).put("small", "calls still work").await.unwrap();
     }
@@ -115,14 +115,14 @@ async fn incomplete_stream_messages_count_against_the_memory_limit() {
 async fn incomplete_websocket_messages_count_against_the_memory_limit() {
     let cluster = Cluster::start(1, |_| {}).await;
     let part = [&[0x81, 0xff][..], &(3_u64 << 20).to_be_bytes(), &vec![0; 3 << 20]].concat();
-    // One more than fit into 128 MiB and the 16 MiB of headroom.
+    // One more connection than fits in 128 MiB plus 16 MiB of headroom.
     let mut connections = FuturesUnordered::from_iter((0..49).map(|_| async {
         let response = Transport::WebSocket.send(cluster.address(0), Transport::WebSocket.request(WATCH, "", &[])).await.unwrap();
         let mut socket = TokioIo::new(hyper::upgrade::on(response).await.unwrap());
         let _ = socket.write_all(&part).await;
         let _ = socket.read_u8().await;
     }));
-    timeout(TIMEOUT, connections.next()).await.expect("a closed connection");
+    timeout(TIMEOUT, connections.next()).await.expect("one connection is closed");
     assert_eq!(cluster.http(0, "/version").await.0, 200);
 }
 
@@ -141,7 +141,7 @@ async fn a_stream_releases_each_message_after_handling_it() {
 
 #[tokio::test]
 async fn one_connection_cannot_exhaust_the_stream_memory() {
-    // With its stream and its watcher, each call counts exactly 1 MiB.
+    // Including its stream and watcher overhead, each call is charged exactly 1 MiB.
     let watch = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, zeros((1 << 20) - (12 << 10) - 512));
     for transport in TRANSPORTS.into_iter().filter(|transport| transport.is_http2()) {
         let cluster = Cluster::start(1, |_| {}).await;

@@ -1,4 +1,4 @@
-//! Locks and elections that the server keeps for clients.
+//! The Lock and Election services.
 
 use crate::support::transports::{LOCK, Outcome, Transport};
 use crate::support::{Client, Cluster};
@@ -22,7 +22,7 @@ async fn revoke(client: &Client, id: i64) {
     LeaseClient::new(client.channel.clone()).lease_revoke(LeaseRevokeRequest { id }).await.unwrap();
 }
 
-/// Locks "door"; the key, or why not.
+/// Spawns a task that acquires the lock "door" and returns its key.
 fn lock(client: &Client, lease: i64) -> JoinHandle<Result<String, Status>> {
     let mut client = LockClient::new(client.channel.clone());
     tokio::spawn(async move {
@@ -35,7 +35,6 @@ async fn unlock(client: &Client, key: &str) {
     LockClient::new(client.channel.clone()).unlock(UnlockRequest { key: key.to_owned().into() }).await.unwrap();
 }
 
-/// Waits until the key of whoever waits is there.
 async fn appears(client: &Client, key: &str) {
     while client.get(key).await.unwrap().kvs.is_empty() {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -43,7 +42,7 @@ async fn appears(client: &Client, key: &str) {
 }
 
 async fn soon<T>(work: impl Future<Output = T>) -> T {
-    timeout(Duration::from_secs(30), work).await.expect("within half a minute")
+    timeout(Duration::from_secs(30), work).await.expect("completes within 30 s")
 }
 
 #[tokio::test]
@@ -54,7 +53,7 @@ async fn a_lock_goes_to_whoever_came_first() {
         grant(&client, lease).await;
     }
     assert_eq!(soon(lock(&client, 7)).await.unwrap().unwrap(), "door/7");
-    assert_eq!(soon(lock(&client, 7)).await.unwrap().unwrap(), "door/7", "who has it may ask again");
+    assert_eq!(soon(lock(&client, 7)).await.unwrap().unwrap(), "door/7", "relocking with the same lease must succeed");
     let second = lock(&client, 8);
     appears(&client, "door/8").await;
     let third = lock(&client, 9);
@@ -62,12 +61,12 @@ async fn a_lock_goes_to_whoever_came_first() {
     let gone = lock(&client, 10);
     appears(&client, "door/a").await;
 
-    // Who goes away while he waits leaves nothing behind.
+    // A cancelled waiter's key is deleted.
     gone.abort();
     while !client.get("door/a").await.unwrap().kvs.is_empty() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    // The second one's lease ends: he is told so when it would be his turn, and the third one has to wait for the first all the same.
+    // Revoke the second waiter's lease. It fails only once the lock is released, and the third still waits for the holder.
     revoke(&client, 8).await;
     assert!(!second.is_finished() && !third.is_finished());
     unlock(&client, "door/7").await;
@@ -112,7 +111,7 @@ async fn an_election_has_one_leader_at_a_time_and_everybody_may_watch() {
     appears(&client, "mayor/8").await;
 
     let mut seen = async || {
-        let response = soon(observed.message()).await.unwrap().expect("it goes on");
+        let response = soon(observed.message()).await.unwrap().expect("stream stays open");
         String::from_utf8(response.kv.unwrap().value.to_vec()).unwrap()
     };
     assert_eq!(seen().await, "one");
@@ -163,7 +162,7 @@ async fn a_waiter_that_is_cancelled_during_its_first_write_leaves_no_key() {
             assert_eq!(outcome, Outcome::Failed(Code::DeadlineExceeded));
         }))
         .await;
-        assert!(barrier().await > before + 1, "some keys were written");
+        assert!(barrier().await > before + 1, "no candidate key was written");
         for lease in 2..=64 {
             soon(async { while !client.get(&format!("door/{lease:x}")).await.unwrap().kvs.is_empty() {} }).await;
         }

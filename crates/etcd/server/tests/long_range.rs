@@ -1,4 +1,4 @@
-//! A range whose answer is too long to be held at once, and reads on other threads than the replica's.
+//! Streaming of range responses that are too large to buffer, and reads off the replica thread.
 
 use crate::support::Cluster;
 use consensus::{Position, StateMachine};
@@ -40,7 +40,7 @@ fn txn(requests: impl IntoIterator<Item = Request>) -> TxnRequest {
     }
 }
 
-/// 12 MB, written in another order than that of the keys, in 12 revisions.
+/// Transactions that write 12 MB in 12 revisions, out of key order.
 fn filling() -> impl Iterator<Item = TxnRequest> {
     let put = |number: usize| {
         let (key, value) = (format!("k/{:04}", number * 7 % KEYS), vec![number as u8; 9_400 + number]);
@@ -58,7 +58,7 @@ async fn filled() -> Cluster {
     cluster
 }
 
-/// Begins a range whose client takes next to nothing until it reads on.
+/// Starts a range request with a small receive window, so that the response stalls until the body is read.
 async fn begin_slowly(cluster: &Cluster, is_compressed: bool) -> Body {
     call_slowly(cluster, "/etcdserverpb.KV/Range", outgoing(all()).framed(), is_compressed).await
 }
@@ -76,7 +76,7 @@ async fn call_slowly(cluster: &Cluster, path: &str, mut message: Vec<u8>, is_com
     endpoint.initial_stream_window_size(65_535).connect_lazy().oneshot(request).await.unwrap().into_body()
 }
 
-/// The same over a WebSocket.
+/// Like [`start_stalled_range`], over a WebSocket.
 async fn begin_over_websocket(cluster: &Cluster) -> WebSocketStream<TcpStream> {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(64 << 10).unwrap();
@@ -99,14 +99,14 @@ async fn delete_and_compact(cluster: &Cluster) {
     kv.compact(CompactionRequest { revision: 14, physical: true }).await.unwrap();
 }
 
-/// What a state machine with the same keys answers, as a whole.
+/// The unstreamed response of a reference state machine with the same keys.
 fn made_whole(request: TxnRequest) -> TxnResponse {
     let mut machine = <Keyspace>::new();
     let mut answer = None;
     for (index, request) in (1..).zip(filling().chain([request])) {
         answer = machine.apply(Position::new(1, index), Command::Txn(request.into()), &mut Vec::new()).ok();
     }
-    let Some(Answer::Txn(answer)) = answer else { panic!("it is refused") };
+    let Some(Answer::Txn(answer)) = answer else { panic!("transaction failed") };
     etcd_wire::kv::txn_response(Default::default(), answer)
 }
 
@@ -145,7 +145,7 @@ async fn the_gateway_sends_long_answers_in_pieces() {
     let range = |limit: i64| json!({"key": "ay8=", "range_end": "azA=", "limit": limit});
     let txn = json!({"success": [{"request_range": range(1_000)}, {"request_range": range(2)}]});
     let mut whole = Vec::new();
-    // Two halves, which are short enough: before and from k/0600.
+    // Read two halves, split at k/0600, that are small enough not to be streamed.
     for half in [json!({"key": "ay8=", "range_end": "ay8wNjAw"}), json!({"key": "ay8wNjAw", "range_end": "azA="})] {
         whole.append(ask("/v3/kv/range", half, false).await["kvs"].as_array_mut().unwrap());
     }
@@ -193,7 +193,7 @@ async fn a_client_that_stands_still_holds_no_compaction_back_and_is_told_of_it()
     let (first, second) = (begin_slowly(&cluster, false).await, begin_slowly(&cluster, false).await);
     let compressed = begin_slowly(&cluster, true).await;
     let (mut early_socket, mut late_socket) = (begin_over_websocket(&cluster).await, begin_over_websocket(&cluster).await);
-    // Longer than the member's patience.
+    // Exceed the member's stall timeout.
     tokio::time::sleep(Duration::from_secs(7)).await;
     cluster.client(0).put("k/1199", "newer").await.unwrap();
     let whole = read_on(first).await.unwrap();
@@ -204,7 +204,7 @@ async fn a_client_that_stands_still_holds_no_compaction_back_and_is_told_of_it()
     for late in [second, compressed] {
         assert_eq!(read_on(late).await.unwrap_err().message(), "etcdserver: mvcc: required revision has been compacted");
     }
-    assert!(late_socket.next().await.unwrap().is_err(), "a part of an answer is no message");
+    assert!(late_socket.next().await.unwrap().is_err(), "a truncated response must not form a complete message");
 }
 
 #[tokio::test]
@@ -224,7 +224,7 @@ async fn a_deletion_tells_its_previous_values_although_they_are_compacted_meanwh
 async fn a_write_whose_answer_is_too_long_says_that_it_was_applied() {
     let cluster = filled().await;
     let mut kv = KvClient::new(cluster.client(0).channel);
-    // 19 times 19 times 12 MB are just above 4 GiB.
+    // 19 * 19 * 12 MB is just over 4 GiB.
     let mut steps = vec![Request::RequestTxn(txn(vec![Request::RequestRange(all()); 19])); 19];
     steps.push(Request::RequestPut(PutRequest { key: "done".into(), ..PutRequest::default() }));
     let error = kv.txn(txn(steps)).await.unwrap_err();
@@ -241,7 +241,7 @@ async fn more_writes_with_ranges_than_may_wait_at_once_are_all_answered() {
         let put = Request::RequestPut(PutRequest { key: "k/0000".into(), ..PutRequest::default() });
         let request = txn([put, Request::RequestRange(RangeRequest { keys_only: true, limit: 20, ..all() })]);
         let answer = kv.clone().txn(request).await.unwrap().into_inner();
-        let Some(Response::ResponseRange(range)) = &answer.responses[1].response else { panic!("no range") };
+        let Some(Response::ResponseRange(range)) = &answer.responses[1].response else { panic!("expected a range response") };
         assert_eq!((range.kvs.len(), range.kvs[0].mod_revision), (20, answer.header.unwrap().revision));
     };
     futures_util::future::join_all((0..600).map(write)).await;
@@ -275,7 +275,7 @@ async fn a_key_a_count_and_a_page_do_not_wait_behind_sorts() {
         sorts_before.push(finished);
         futures_util::future::join_all(sorts).await;
     }
-    panic!("so many sorts were answered first: {sorts_before:?}");
+    panic!("cheap reads waited behind sorts; sorts finished first per round: {sorts_before:?}");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Members on real sockets, in one process.
+//! Integration tests with in-process members on real sockets.
 
 mod auth_port;
 mod client_port;

@@ -1,4 +1,4 @@
-//! Members that come and go while a cluster serves.
+//! Membership changes in a running cluster.
 
 use crate::support::{Client, Cluster, free_port, local};
 use etcd_server::{ClusterState, Config, FatalError, StartError};
@@ -23,7 +23,7 @@ pub(crate) async fn add(client: &Client, url: &str, is_learner: bool) -> Result<
     Ok(ClusterClient::new(client.channel.clone()).member_add(request).await?.into_inner().member.unwrap())
 }
 
-/// Etcd counts a member as healthy once its links have stood for five seconds.
+/// Retries the add until the cluster is healthy. etcd requires peers to have been connected for five seconds.
 pub(crate) async fn add_when_healthy(client: &Client, url: &str) -> Member {
     loop {
         match add(client, url, false).await {
@@ -37,7 +37,7 @@ async fn remove(client: &Client, id: u64) -> Result<(), Status> {
     ClusterClient::new(client.channel.clone()).member_remove(MemberRemoveRequest { id }).await.map(drop)
 }
 
-/// The settings of a member that joins `cluster`, and its place there.
+/// Adds the configuration of a joining member to `cluster`, and returns its index.
 pub(crate) fn joiner(cluster: &mut Cluster) -> usize {
     let peer = free_port();
     let name = format!("m{}", cluster.configs.len() + 1);
@@ -82,28 +82,28 @@ async fn one_member_becomes_three_and_never_stops_serving() {
     client.put("before", "1").await.unwrap();
     for round in 0..2 {
         let new = joiner(&mut cluster);
-        // The same address, written otherwise than the cluster knows it.
+        // The same address, spelled differently from the membership.
         let first = &mut cluster.configs[new].initial_cluster[0].peer_urls[0];
         *first = Url::parse(&first.as_str().replace("127.0.0.1", "localhost")).unwrap();
         let added = add_when_healthy(&client, &url(&cluster, new)).await;
         assert!(!added.is_learner && added.name.is_empty());
-        // The new one does not run, and takes away no quorum.
+        // The new member is not running yet, which must not break the quorum.
         client.put("meanwhile", &round.to_string()).await.unwrap();
         cluster.run(new).await;
         assert!(cluster.members[new].as_ref().unwrap().ready().await);
         assert_eq!(cluster.members[new].as_ref().unwrap().id(), added.id);
-        // It answers linearizable reads once it votes.
-        until("it never votes", async || cluster.client(new).get("before").await.is_ok()).await;
+        // The new member serves linearizable reads once it is a voter.
+        until("new member was not promoted", async || cluster.client(new).get("before").await.is_ok()).await;
         assert_eq!(cluster.client(new).value("meanwhile").await, round.to_string());
     }
     assert_eq!(list(&client).await.len(), 3);
-    // Two of three are a quorum now.
+    // The quorum is now two of three.
     let leader = cluster.leader().await;
     cluster.kill(leader).await;
     let survivor = cluster.client((leader + 1) % 3);
-    until("nobody takes over", async || survivor.put("after", "2").await.is_ok()).await;
+    until("no new leader was elected", async || survivor.put("after", "2").await.is_ok()).await;
     cluster.run(leader).await;
-    until("it does not come back", async || cluster.client(leader).get("after").await.is_ok()).await;
+    until("old leader did not rejoin", async || cluster.client(leader).get("after").await.is_ok()).await;
 }
 
 #[tokio::test]
@@ -122,11 +122,11 @@ async fn a_member_that_lost_its_disk_is_replaced() {
         assert!(refused.to_string().contains(&format!("quorate member remove {id:x}")), "{refused}");
     }
     remove(&client, id).await.unwrap();
-    // The same machine, address and name, with another id.
+    // Same host, address and name, but a new id.
     let added = add_when_healthy(&client, &url(&cluster, lost)).await;
     assert_ne!(added.id, id);
     cluster.run(lost).await;
-    until("it never votes", async || cluster.client(lost).get("a").await.is_ok()).await;
+    until("replacement member was not promoted", async || cluster.client(lost).get("a").await.is_ok()).await;
     assert_eq!(cluster.client(lost).value("a").await, "1");
 }
 
@@ -136,15 +136,15 @@ async fn who_is_removed_hears_of_it_and_stops() {
     let leader = cluster.leader().await;
     let client = cluster.client((leader + 1) % 3);
     let id = cluster.members[leader].as_ref().unwrap().id();
-    // Healthy for long enough.
-    until("it cannot be removed", async || remove(&client, id).await.is_ok()).await;
+    // Retry until the cluster has been healthy for long enough.
+    until("leader could not be removed", async || remove(&client, id).await.is_ok()).await;
     let ended = cluster.members[leader].as_mut().unwrap().stopped().await;
     assert!(matches!(ended, Err(FatalError::Removed)), "{ended:?}");
     cluster.members[leader] = None;
-    until("nobody leads", async || client.put("after", "1").await.is_ok()).await;
+    until("no new leader was elected", async || client.put("after", "1").await.is_ok()).await;
     assert_eq!(list(&client).await.len(), 2);
     assert_eq!(remove(&client, id).await.unwrap_err().message(), "etcdserver: member not found");
-    // With its old folder it learns of it again.
+    // Restarted with its old data directory, the member detects its removal again.
     let mut member = etcd_server::Server::start(cluster.configs[leader].clone()).await.unwrap();
     assert!(matches!(member.stopped().await, Err(FatalError::Removed)));
 }
@@ -180,8 +180,8 @@ async fn a_learner_is_promoted_once_it_is_in_sync() {
     let mut health = HealthClient::new(cluster.client(new).channel);
     let refused = health.check(HealthCheckRequest::default()).await.unwrap_err();
     assert_eq!(refused.message(), "etcdserver: rpc not supported for learner");
-    until("it is never in sync", async || promote(added.id).await.is_ok()).await;
-    until("it does not serve", async || cluster.client(new).get("0").await.is_ok()).await;
+    until("learner did not catch up", async || promote(added.id).await.is_ok()).await;
+    until("promoted member does not serve reads", async || cluster.client(new).get("0").await.is_ok()).await;
     assert_eq!(cluster.http(new, "/readyz").await.0, 200);
     let again = promote(added.id).await.unwrap_err();
     assert_eq!(again.message(), "etcdserver: can only promote a learner member");
@@ -197,18 +197,18 @@ async fn a_member_moves_to_another_address() {
     cluster.stop(moved).await;
     let port = free_port();
     let request = MemberUpdateRequest { id, peer_ur_ls: vec![local(port).to_string()] };
-    // One of the others hears of it late.
+    // One peer learns of the update late.
     let late = (moved + 2) % 3;
     ClusterClient::new(client.channel.clone()).member_update(request).await.unwrap();
     cluster.kill(late).await;
     cluster.configs[moved].listen_peer_urls = vec![local(port)];
     cluster.run(moved).await;
-    until("it does not serve there", async || cluster.client(moved).put("b", "2").await.is_ok()).await;
+    until("member does not serve at its new address", async || cluster.client(moved).put("b", "2").await.is_ok()).await;
     cluster.run(late).await;
-    until("the other does not find it", async || cluster.client(late).get("b").await.is_ok()).await;
+    until("restarted peer did not catch up", async || cluster.client(late).get("b").await.is_ok()).await;
 }
 
-/// As etcd's manual has it: first the update, then the restart.
+/// Follows etcd's manual: update first, then restart.
 #[tokio::test]
 async fn an_update_of_a_running_member_cuts_nobody_off() {
     let mut cluster = Cluster::start(3, |_| {}).await;
@@ -222,11 +222,11 @@ async fn an_update_of_a_running_member_cuts_nobody_off() {
     while begun.elapsed() < Duration::from_secs(2) {
         client.put("a", "1").await.unwrap();
     }
-    assert_eq!(client.status().await.unwrap().raft_term, before.raft_term, "there is no reason for an election");
+    assert_eq!(client.status().await.unwrap().raft_term, before.raft_term, "unexpected election");
     cluster.stop(leader).await;
     cluster.configs[leader].listen_peer_urls = vec![local(port)];
     cluster.run(leader).await;
-    until("it does not serve there", async || cluster.client(leader).put("b", "2").await.is_ok()).await;
+    until("member does not serve at its new address", async || cluster.client(leader).put("b", "2").await.is_ok()).await;
 }
 
 #[tokio::test]
@@ -234,12 +234,12 @@ async fn two_removals_at_once_are_judged_one_after_the_other() {
     let mut cluster = Cluster::start(4, |_| {}).await;
     let leader = cluster.leader().await;
     let ids: Vec<u64> = cluster.members.iter().map(|member| member.as_ref().unwrap().id()).collect();
-    // Links that have stood for long enough.
+    // Wait until the peer connections count as healthy.
     tokio::time::sleep(Duration::from_secs(5)).await;
     cluster.kill((leader + 1) % 4).await;
     let client = cluster.client(leader);
     let (one, other) = tokio::join!(remove(&client, ids[(leader + 2) % 4]), remove(&client, ids[(leader + 3) % 4]));
-    assert!(one.is_ok() != other.is_ok(), "with both gone there would be no quorum: {one:?} {other:?}");
+    assert!(one.is_ok() != other.is_ok(), "exactly one removal must succeed to preserve the quorum: {one:?} {other:?}");
     client.put("a", "1").await.unwrap();
 }
 
@@ -264,7 +264,7 @@ async fn who_was_not_added_is_told_how() {
     let new = joiner(&mut cluster);
     let refused = etcd_server::Server::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
     assert!(refused.contains("quorate member add m2 --peer-urls=http://127.0.0.1:"), "{refused}");
-    // And who was added, but is started as if the cluster were new.
+    // A member that was added, but is started with `--initial-cluster-state=new`.
     add(&cluster.client(0), &url(&cluster, new), false).await.unwrap();
     cluster.configs[new].initial_cluster_state = ClusterState::New;
     let refused = etcd_server::Server::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
@@ -276,7 +276,7 @@ async fn an_overdue_promotion_is_reported_until_the_member_votes() {
     let mut cluster = Cluster::start(1, |config| config.election_timeout = Duration::from_millis(500)).await;
     let new = joiner(&mut cluster);
     add(&cluster.client(0), &url(&cluster, new), false).await.unwrap();
-    until("it is never overdue", async || cluster.http(0, "/quorate/journal").await.1.contains(r#""kind":"promotion_overdue""#))
+    until("promotion was not reported as overdue", async || cluster.http(0, "/quorate/journal").await.1.contains(r#""kind":"promotion_overdue""#))
         .await;
     assert!(cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 1\n"));
     assert!(cluster.http(0, "/quorate/status").await.1.contains(r#""overdue_promotion":"promotion overdue"#));
@@ -284,6 +284,6 @@ async fn an_overdue_promotion_is_reported_until_the_member_votes() {
     cluster.run(new).await;
     assert!(cluster.members[new].as_ref().unwrap().ready().await);
     assert!(!cluster.client(new).status().await.unwrap().is_learner);
-    until("it stays overdue", async || cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 0\n"))
+    until("promotion is still reported as overdue", async || cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 0\n"))
         .await;
 }

@@ -1,4 +1,4 @@
-//! How strangers and old acquaintances are refused on the peer port: Go members match status and text.
+//! Responses of the peer port. Go members match on the status and text of rejections.
 
 use crate::support::Cluster;
 use http_body_util::{BodyExt, Full};
@@ -46,7 +46,7 @@ async fn streams_and_messages_are_refused_as_etcd_refuses_them() {
     assert_eq!(post("/raft/stream/msgapp/1", &ours, b"").await, refused(405, "Method Not Allowed"));
     assert_eq!(get("/raft", &ours).await, refused(405, "Method Not Allowed"));
     assert_eq!(post("/raft", &ours, b"nonsense").await, refused(400, "error unmarshalling raft message"));
-    // A heartbeat of a stranger: type 8, to 1, from 2, term 3.
+    // A heartbeat from an unknown peer: type 8, to 1, from 2, term 3.
     let heartbeat = &[0x08, 8, 0x10, 1, 0x18, 2, 0x20, 3];
     assert_eq!(post("/raft", &ours, heartbeat).await, refused(500, "error processing raft message"));
     assert_eq!(get("/nonsense", &[]).await, refused(404, "404 page not found"));

@@ -1,4 +1,4 @@
-//! Pings on idle connections (HTTP/2), as `--grpc-keepalive-interval` and `--grpc-keepalive-timeout` say.
+//! HTTP/2 pings on idle connections: `--grpc-keepalive-interval` and `--grpc-keepalive-timeout`.
 
 use crate::support::Cluster;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// No settings of ours.
+/// An empty SETTINGS frame.
 const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
 const PING: u8 = 6;
 
-/// How a connection fares on which nothing is asked for half a second.
+/// The outcome of leaving a connection idle for 500 ms.
 #[derive(PartialEq, Debug)]
 enum Fate {
     Pinged,
@@ -46,6 +46,6 @@ async fn an_interval_or_a_timeout_of_zero_switches_pings_off() {
             config.grpc_keepalive_timeout = Duration::from_millis(patience);
         })
         .await;
-        assert_eq!(idle(cluster.address(0)).await, fate, "an interval of {interval} ms and a timeout of {patience} ms");
+        assert_eq!(idle(cluster.address(0)).await, fate, "interval {interval} ms, timeout {patience} ms");
     }
 }

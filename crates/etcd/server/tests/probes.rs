@@ -1,12 +1,12 @@
-//! What load balancers, probes and collectors ask over plain HTTP.
+//! The HTTP endpoints used by load balancers, probes and metrics collectors.
 
 use crate::support::{Cluster, free_port, local};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// The whole answer to a request without a body.
+/// Sends a request without a body, and returns the raw response.
 async fn ask(address: &str, method: &str, path: &str) -> String {
-    let mut stream = TcpStream::connect(address).await.expect("somebody listens");
+    let mut stream = TcpStream::connect(address).await.expect("connect to member");
     let request = format!("{method} {path} HTTP/1.0\r\nhost: {address}\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();
@@ -52,7 +52,7 @@ async fn messages_are_counted_as_dashboards_expect() {
 #[tokio::test]
 async fn a_member_that_waits_for_the_others_is_alive_and_not_ready() {
     let port = free_port();
-    // The others are never started, so this one does not get further than to ask them.
+    // The peers never start, so this member stays in startup.
     let mut cluster = Cluster::planned(3, |config| config.listen_metrics_urls = vec![local(port)]);
     let address = format!("127.0.0.1:{port}");
     let starting = tokio::spawn({
@@ -64,8 +64,8 @@ async fn a_member_that_waits_for_the_others_is_alive_and_not_ready() {
     }
     for (path, expected, words) in [
         ("/livez", "200", "ok\n"),
-        ("/readyz", "503", "[-]linearizable_read failed: this member has just been started"),
-        ("/health", "503", "waits for the others"),
+        ("/readyz", "503", "[-]linearizable_read failed: member is starting"),
+        ("/health", "503", "waiting for peers"),
         ("/metrics", "200", "etcd_server_has_leader 0\n"),
     ] {
         let answer = ask(&address, "GET", path).await;

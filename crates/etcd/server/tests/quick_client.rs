@@ -1,4 +1,4 @@
-//! A client that has thousands of small things to say on one connection, and says them all before it listens.
+//! Clients that pipeline thousands of small requests on one connection before reading any response.
 
 use crate::support::Cluster;
 use etcd_wire::pb::etcdserverpb::LeaseGrantRequest;
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 const STREAMS: u32 = 10;
 const WATCHES: usize = 5_000;
 
-// Frames of HTTP/2 (RFC 9113 §6).
+// HTTP/2 frame types and flags (RFC 9113 §6).
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -24,34 +24,34 @@ const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(payload.len()).expect("it is short").to_be_bytes();
+    let length = u32::try_from(payload.len()).expect("length fits in u32").to_be_bytes();
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// A header as HPACK writes one that it knows nothing of.
+/// Encodes an HPACK literal header with a new name.
 fn header(name: &str, value: &str) -> Vec<u8> {
-    let text = |text: &str| [&[u8::try_from(text.len()).expect("it is short")], text.as_bytes()].concat();
+    let text = |text: &str| [&[u8::try_from(text.len()).expect("length fits in u8")], text.as_bytes()].concat();
     [vec![0], text(name), text(value)].concat()
 }
 
-/// What a client begins with; answers may come without end.
+/// The client preface, with practically unlimited receive windows.
 fn greeting() -> Vec<u8> {
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     [preface, frame(SETTINGS, 0, 0, &[0, 4, 0x7f, 0xff, 0xff, 0xff]), frame(WINDOW_UPDATE, 0, 0, &[0x7f, 0, 0, 0])].concat()
 }
 
-/// Begins a call of a method of etcdserverpb, to a member of that name.
+/// The HEADERS frame for an etcdserverpb method, with `host` as the `:authority`.
 fn call(stream: u32, method: &str, host: &str) -> Vec<u8> {
     call_with(stream, method, host, &[])
 }
 
-/// The same with more headers.
+/// Like [`call`], with extra headers.
 fn call_with(stream: u32, method: &str, host: &str, more: &[u8]) -> Vec<u8> {
     let head = [
         header(":method", "POST"),
         header(":scheme", "http"),
-        // The name that HPACK's table has first, which clients refer to.
-        [&[1, u8::try_from(host.len()).expect("it is short")], host.as_bytes()].concat(),
+        // `:authority` by its static table index, as real clients send it.
+        [&[1, u8::try_from(host.len()).expect("length fits in u8")], host.as_bytes()].concat(),
         header(":path", &format!("/etcdserverpb.{method}")),
         header("content-type", "application/grpc"),
         header("te", "trailers"),
@@ -60,36 +60,36 @@ fn call_with(stream: u32, method: &str, host: &str, more: &[u8]) -> Vec<u8> {
     frame(HEADERS, END_HEADERS, stream, &head.concat())
 }
 
-/// All streams, with a new watch for each of them in turn.
+/// Opens all streams, then creates watches on them round-robin.
 fn everything() -> Vec<u8> {
     let streams = (0..STREAMS).map(|number| 2 * number + 1);
     let mut bytes: Vec<u8> = streams.clone().flat_map(|stream| call(stream, "Watch/Watch", "etcd")).collect();
-    // WatchRequest { create_request: WatchCreateRequest { key: "k" } }, behind its length.
+    // A length-prefixed WatchRequest { create_request: WatchCreateRequest { key: "k" } }.
     let create = [0, 0, 0, 0, 5, 0x0a, 3, 0x0a, 1, b'k'];
     bytes.extend((0..WATCHES).flat_map(|_| streams.clone()).flat_map(|stream| frame(DATA, 0, stream, &create)));
     bytes
 }
 
-/// A connection that takes more than the little that is allowed at first.
+/// Connects, and waits until the server has enlarged the connection window.
 async fn connection(cluster: &Cluster, member: usize) -> (OwnedReadHalf, OwnedWriteHalf) {
-    let socket = TcpStream::connect(cluster.address(member)).await.expect("a member that listens");
+    let socket = TcpStream::connect(cluster.address(member)).await.expect("connect to member");
     let (mut answers, mut asks) = socket.into_split();
-    asks.write_all(&greeting()).await.expect("a member that reads");
+    asks.write_all(&greeting()).await.expect("write preface");
     while next(&mut answers).await.0 != WINDOW_UPDATE {}
     (answers, asks)
 }
 
-/// The next frame: its kind, its stream and what is in it.
+/// Reads the next frame's type, stream id and payload.
 async fn next(answers: &mut OwnedReadHalf) -> (u8, u32, Vec<u8>) {
     let mut head = [0; 9];
-    timeout(Duration::from_secs(30), answers.read_exact(&mut head)).await.expect("an answer").expect("an open connection");
+    timeout(Duration::from_secs(30), answers.read_exact(&mut head)).await.expect("frame within 30 s").expect("read frame header");
     let [a, b, c, kind, _, stream @ ..] = head;
     let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
-    answers.read_exact(&mut payload).await.expect("a whole frame");
+    answers.read_exact(&mut payload).await.expect("read frame payload");
     (kind, u32::from_be_bytes(stream), payload)
 }
 
-/// Takes whole messages from the beginning of a stream's answers; how many there were.
+/// Removes the complete gRPC messages from the start of `body`, and returns their count.
 fn take_messages(body: &mut Vec<u8>) -> usize {
     let (mut at, mut count) = (0, 0);
     while let Some(&[a, b, c, d]) = body.get(at + 1..at + 5) {
@@ -108,7 +108,7 @@ async fn tens_of_thousands_of_watches_created_at_once_do_not_end_the_connection(
     let cluster = Cluster::start(1, |_| {}).await;
     let (mut answers, mut asks) = connection(&cluster, 0).await;
     let asking = tokio::spawn(async move {
-        asks.write_all(&everything()).await.expect("a member that reads");
+        asks.write_all(&everything()).await.expect("write requests");
         asks
     });
     let mut bodies: BTreeMap<u32, Vec<u8>> = BTreeMap::new();
@@ -122,10 +122,10 @@ async fn tens_of_thousands_of_watches_created_at_once_do_not_end_the_connection(
             created += take_messages(body);
         }
     }
-    asking.await.expect("all was asked");
+    asking.await.expect("join writer task");
 }
 
-/// During a stall whatever a client asks runs into its time limit, and is cancelled.
+/// During a stall, all of a client's requests time out and are cancelled.
 #[tokio::test]
 async fn thousands_of_cancelled_calls_do_not_end_the_connection() {
     const CANCELLED: u32 = 3_000;
@@ -137,7 +137,7 @@ async fn thousands_of_cancelled_calls_do_not_end_the_connection() {
         .flat_map(|stream| [call(stream, "Maintenance/Status", "etcd"), frame(RST_STREAM, 0, stream, &[0, 0, 0, 8])].concat())
         .collect();
     bytes.extend([call(last, "Maintenance/Status", "etcd"), frame(DATA, END_STREAM, last, &[0; 5])].concat());
-    asks.write_all(&bytes).await.expect("a member that reads");
+    asks.write_all(&bytes).await.expect("write requests");
     loop {
         let (kind, stream, payload) = next(&mut answers).await;
         assert_ne!(kind, GOAWAY, "{}", String::from_utf8_lossy(&payload));
@@ -147,21 +147,21 @@ async fn thousands_of_cancelled_calls_do_not_end_the_connection() {
     }
 }
 
-/// Whoever keeps many leases alive does so on one stream, and a follower has to ask the leader.
+/// Clients renew many leases on one stream, and a follower must forward the renewals to the leader.
 #[tokio::test]
 async fn thousands_of_leases_are_renewed_at_once_through_a_follower() {
-    // As many as a stream takes before the member has read any.
+    // As many as fit in the initial stream window.
     const RENEWALS: usize = 9_000;
     let cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let grant = LeaseGrantRequest { ttl: 600, id: 7 };
-    LeaseClient::new(cluster.client(leader).channel).lease_grant(grant).await.expect("a lease");
+    LeaseClient::new(cluster.client(leader).channel).lease_grant(grant).await.expect("grant lease");
     let (mut answers, mut asks) = connection(&cluster, (leader + 1) % 3).await;
-    // LeaseKeepAliveRequest { id: 7 }, behind its length.
+    // A length-prefixed LeaseKeepAliveRequest { id: 7 }.
     let renewals = (0..RENEWALS).flat_map(|_| frame(DATA, 0, 1, &[0, 0, 0, 0, 2, 8, 7]));
     let bytes: Vec<u8> = call(1, "Lease/LeaseKeepAlive", "etcd").into_iter().chain(renewals).collect();
     let asking = tokio::spawn(async move {
-        asks.write_all(&bytes).await.expect("a member that reads");
+        asks.write_all(&bytes).await.expect("write requests");
         asks
     });
     let (mut body, mut renewed) = (Vec::new(), 0);
@@ -173,17 +173,17 @@ async fn thousands_of_leases_are_renewed_at_once_through_a_follower() {
             renewed += take_messages(&mut body);
         }
     }
-    asking.await.expect("all was asked");
+    asking.await.expect("join writer task");
 }
 
-/// gRPC's C core writes all members' addresses there, Go's client 3.5.0 a list in brackets.
+/// gRPC's C core sends all member addresses as `:authority`, and Go's client 3.5.0 sends a bracketed list.
 #[tokio::test]
 async fn a_client_may_call_the_member_by_any_name() {
     let cluster = Cluster::start(1, |_| {}).await;
     for host in ["127.0.0.1:1,127.0.0.1:2", "#initially=[127.0.0.1:1]", "http://127.0.0.1:1", "etcd"] {
         let (mut answers, mut asks) = connection(&cluster, 0).await;
         let bytes = [call(1, "Maintenance/Status", host), frame(DATA, END_STREAM, 1, &[0; 5])].concat();
-        asks.write_all(&bytes).await.expect("a member that reads");
+        asks.write_all(&bytes).await.expect("write request");
         loop {
             let (kind, stream, _) = next(&mut answers).await;
             assert!(![RST_STREAM, GOAWAY].contains(&kind), "{host}");
@@ -194,7 +194,7 @@ async fn a_client_may_call_the_member_by_any_name() {
     }
 }
 
-/// A proxy may put many clients on one connection, and some of them write headers that HTTP/2 forbids.
+/// A proxy may multiplex many clients on one connection, and some of them send headers that HTTP/2 forbids.
 #[tokio::test]
 async fn headers_that_are_odd_end_no_call_and_unreadable_ones_only_their_own() {
     let cluster = Cluster::start(1, |_| {}).await;
@@ -214,7 +214,7 @@ async fn headers_that_are_odd_end_no_call_and_unreadable_ones_only_their_own() {
     for ((name, value), stream) in odd.into_iter().zip((1..).step_by(2)) {
         let host = if stream > 9 { "a:1,b:2" } else { "etcd" };
         let asked = call_with(stream, "Maintenance/Status", host, &header(name, value));
-        asks.write_all(&[asked, frame(DATA, END_STREAM, stream, &[0; 5])].concat()).await.expect("a member that reads");
+        asks.write_all(&[asked, frame(DATA, END_STREAM, stream, &[0; 5])].concat()).await.expect("write request");
         let answer = loop {
             let (kind, of, payload) = next(&mut answers).await;
             assert_ne!(kind, GOAWAY, "{name}: {}", String::from_utf8_lossy(&payload));

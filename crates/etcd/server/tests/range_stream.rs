@@ -1,4 +1,4 @@
-//! A range in pieces.
+//! `KV.RangeStream`.
 
 use crate::support::{Client, Cluster};
 use etcd_wire::grpc::Streaming;
@@ -18,11 +18,11 @@ async fn fill(client: &Client, keys: usize, value_bytes: usize) {
     }
 }
 
-/// The pieces merged as protobuf merges them, and how many bytes the largest had.
+/// Merges the chunks with protobuf semantics. Also returns the size of the largest chunk.
 async fn merged(mut pieces: Streaming<RangeStreamResponse>) -> Result<(RangeResponse, usize), Status> {
     let (mut whole, mut largest) = (RangeResponse::default(), 0);
     while let Some(piece) = pieces.message().await? {
-        assert!(whole.header.is_none() && whole.count == 0 && !whole.more, "only the last piece has more than keys");
+        assert!(whole.header.is_none() && whole.count == 0 && !whole.more, "only the last chunk may set header, count or more");
         let bytes = piece.range_response.unwrap().encode_to_vec();
         largest = largest.max(bytes.len());
         whole.merge(&bytes[..]).unwrap();
@@ -49,7 +49,7 @@ async fn the_pieces_together_are_the_range() {
     for request in requests {
         let (whole, largest) = merged(kv.range_stream(request.clone()).await.unwrap().into_inner()).await.unwrap();
         assert!(whole == kv.range(request.clone()).await.unwrap().into_inner(), "{request:?}");
-        assert!(largest < 300_000, "a piece of {largest} bytes");
+        assert!(largest < 300_000, "oversized chunk: {largest} bytes");
     }
 }
 
@@ -63,14 +63,14 @@ async fn large_values_after_many_small_ones_make_no_large_piece() {
     }
     let (whole, largest) = merged(KvClient::new(client.channel).range_stream(all()).await.unwrap().into_inner()).await.unwrap();
     assert_eq!(whole.kvs.len(), 70);
-    assert!(largest < 310_000, "a piece of {largest} bytes");
+    assert!(largest < 310_000, "oversized chunk: {largest} bytes");
 }
 
 #[tokio::test]
 async fn all_pieces_are_of_one_revision_until_that_is_compacted() {
     let cluster = Cluster::start(1, |_| {}).await;
     fill(&cluster.client(0), 40, 100_000).await;
-    // With small windows the member has to wait for the client.
+    // A small window makes the member wait for the client.
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address(0))).unwrap();
     let mut slow = KvClient::new(endpoint.initial_stream_window_size(65_535).connect_lazy());
     let first = slow.range_stream(all()).await.unwrap().into_inner();

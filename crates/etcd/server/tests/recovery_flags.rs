@@ -1,4 +1,4 @@
-//! Settings for a single start do not split a cluster when they stay in the configuration.
+//! One-time startup flags do not split a cluster when they are left in the configuration.
 
 use crate::membership::{add_when_healthy, joiner, list, until, url};
 use crate::support::Cluster;
@@ -48,12 +48,12 @@ async fn the_first_member_of_a_grown_cluster_does_not_bootstrap_again_after_losi
     grow(&mut cluster).await;
     cluster.kill(0).await;
     std::fs::remove_dir_all(cluster.configs[0].data_dir.join("member")).unwrap();
-    // The wait for a peer's connection is three of these.
+    // Startup waits three heartbeat intervals for a peer to connect.
     let heartbeat_interval = std::time::Duration::from_millis(900);
     let started = Server::start(Config { heartbeat_interval, ..cluster.configs[0].clone() }).await;
     assert!(matches!(started, Err(StartError::AlreadyBootstrapped { .. })), "{started:?}");
 
-    // While the peers are down it cannot know. It stops when they return.
+    // While its peers are down, the member cannot detect the existing cluster. It stops when they return.
     cluster.kill(1).await;
     cluster.kill(2).await;
     for index in 0..3 {
@@ -69,7 +69,7 @@ async fn a_peer_that_lost_its_data_does_not_block_a_recovery() {
     cluster.kill(1).await;
     std::fs::remove_dir_all(&cluster.configs[1].data_dir).unwrap();
     tokio::spawn(Server::start(Config { initial_cluster_state: ClusterState::Existing, ..cluster.configs[1].clone() }));
-    until("the peer does not start", async || cluster.configs[1].data_dir.exists()).await;
+    until("peer did not start", async || cluster.configs[1].data_dir.exists()).await;
     cluster.configs[0].force_new_cluster = true;
     cluster.run(0).await;
     assert_eq!(list(&cluster.client(0)).await.len(), 1);

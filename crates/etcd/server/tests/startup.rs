@@ -1,4 +1,4 @@
-//! A member serves clients only once it has its state.
+//! A member serves clients only after it has recovered its state.
 
 use crate::membership::{add, joiner, until, url};
 use crate::support::transports::{Outcome, TRANSPORTS};
@@ -40,7 +40,7 @@ async fn a_member_that_restarts_without_a_quorum_is_alive_and_makes_clients_wait
     cluster.kill(0).await;
     cluster.kill(1).await;
     cluster.run(0).await;
-    until("it is not joining", async || cluster.http(0, "/quorate/status").await.1.contains(r#""startup":"joining""#)).await;
+    until("startup state is not `joining`", async || cluster.http(0, "/quorate/status").await.1.contains(r#""startup":"joining""#)).await;
     for (path, code) in
         [("/livez", 200), ("/health?serializable=true", 200), ("/health", 503), ("/readyz/serializable_read", 503)]
     {
@@ -67,7 +67,7 @@ async fn an_authentication_that_requires_a_leader_waits_through_an_election() {
     let leader = cluster.leader().await;
     let client = cluster.client(1 - leader);
     cluster.kill(leader).await;
-    until("the leader is not missed", async || client.status().await.unwrap().leader == 0).await;
+    until("leader loss was not detected", async || client.status().await.unwrap().leader == 0).await;
     let mut request = Request::new(AuthenticateRequest { name: "root".into(), password: "secret".into() });
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
     let mut auth = AuthClient::new(client.channel);

@@ -1,4 +1,4 @@
-//! Two histories of one cluster, and copies of it: neither is mixed with what runs.
+//! A running cluster rejects peers with a divergent history and clones of its own members.
 
 use crate::support::{Cluster, free_port, local};
 use etcd_server::{Config, Server};
@@ -8,18 +8,18 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The key's value as this member has it, whether or not it has a leader.
+/// Reads a key from one member's local state, which works without a leader.
 async fn here(cluster: &Cluster, index: usize, key: &str) -> Option<String> {
     let request = RangeRequest { key: key.to_owned().into(), serializable: true, ..RangeRequest::default() };
-    let answer = KvClient::new(cluster.client(index).channel).range(request).await.expect("an answer").into_inner();
-    answer.kvs.first().map(|pair| String::from_utf8(pair.value.to_vec()).expect("text"))
+    let answer = KvClient::new(cluster.client(index).channel).range(request).await.expect("range request").into_inner();
+    answer.kvs.first().map(|pair| String::from_utf8(pair.value.to_vec()).expect("valid UTF-8"))
 }
 
-/// Waits until a member's status names so many strangers, and returns it.
+/// Waits until a member's status lists `count` rejected peers, and returns the status.
 async fn status_with_strangers(cluster: &Cluster, index: usize, count: usize) -> String {
     loop {
         let (_, status) = cluster.http(index, "/quorate/status").await;
-        let strangers = status.split_once("\"strangers\":[").expect("they stand in it").1.split_once(']').expect("a list").0;
+        let strangers = status.split_once("\"strangers\":[").expect("status lists rejected peers").1.split_once(']').expect("end of JSON array").0;
         if strangers.matches("\"id\"").count() == count {
             return status;
         }
@@ -27,7 +27,7 @@ async fn status_with_strangers(cluster: &Cluster, index: usize, count: usize) ->
     }
 }
 
-/// A cluster that held `key` = `old`, and of which two members have lost their disks.
+/// Returns a stopped cluster that stored `key` = `old` before two of its members lost their data directories.
 async fn with_two_new_disks() -> Cluster {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.client(0).put("key", "old").await.unwrap();
@@ -53,7 +53,7 @@ async fn found_by_two(cluster: &mut Cluster, found_anew: bool) {
     let [first, second] = [0, 1].map(|index| Config { found_anew, ..cluster.configs[index].clone() });
     let (first, second) = tokio::join!(Server::start(first), Server::start(second));
     for (index, member) in [first, second].into_iter().enumerate() {
-        let member = cluster.members[index].insert(member.expect("it founds"));
+        let member = cluster.members[index].insert(member.expect("bootstrap member"));
         assert!(member.ready().await);
     }
 }
@@ -74,7 +74,7 @@ async fn who_kept_its_data_takes_nothing_from_a_cluster_that_was_founded_anew() 
     assert!(code == 503 && health.contains("another history"), "{code} {health}");
     assert_eq!(cluster.http(0, "/health").await.0, 200);
 
-    // As its warning says, it joins the others once its folder was put aside.
+    // As the warning advises, the member can join once its data directory has been moved away.
     cluster.stop(2).await;
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
     cluster.run(2).await;
@@ -87,7 +87,7 @@ async fn who_kept_its_data_takes_nothing_from_a_cluster_that_was_founded_anew() 
 async fn a_cluster_is_not_founded_anew_beside_a_member_that_is_back_with_its_data() {
     let mut cluster = with_two_new_disks().await;
     cluster.run(2).await;
-    assert!(timeout(Duration::from_secs(3), found_by_two(&mut cluster, false)).await.is_err(), "they were to wait");
+    assert!(timeout(Duration::from_secs(3), found_by_two(&mut cluster, false)).await.is_err(), "bootstrap should block");
 }
 
 #[tokio::test]
@@ -104,11 +104,11 @@ async fn an_operator_may_found_a_cluster_anew_all_the_same() {
 #[tokio::test]
 async fn no_cluster_is_founded_anew_beside_data_that_could_not_tell_it_from_their_own() {
     let mut cluster = with_two_new_disks().await;
-    // As after an upgrade from a release that knew no births.
+    // Simulate an upgrade from a release without data directory ids.
     std::fs::remove_file(cluster.configs[2].data_dir.join("member/births")).unwrap();
     cluster.run(2).await;
     let config = Config { found_anew: true, ..cluster.configs[0].clone() };
-    let refused = Server::start(config).await.expect_err("the histories would be mixed").to_string();
+    let refused = Server::start(config).await.expect_err("bootstrap would mix two histories").to_string();
     assert!(refused.contains("m3 is back with data") && refused.contains("put its folder aside first"), "{refused}");
 }
 
@@ -123,12 +123,12 @@ async fn a_member_with_other_data_than_the_others_finds_that_out_before_it_serve
     cluster.run(2).await;
     assert!(cluster.members[2].as_ref().unwrap().ready().await);
     cluster.stop(2).await;
-    // Nothing but the data tells it from the member that the others know.
+    // Keep the data directory id that the peers know, so that only the data differs.
     std::fs::copy(folder.join("member/births"), other.join("member/births")).unwrap();
     std::fs::remove_dir_all(&folder).unwrap();
     std::fs::rename(&other, &folder).unwrap();
     let config = Config { initial_corrupt_check: true, ..cluster.configs[2].clone() };
-    let refused = Server::start(config).await.expect_err("its data differ").to_string();
+    let refused = Server::start(config).await.expect_err("data is inconsistent").to_string();
     assert!(refused.contains("found data inconsistency with peers"), "{refused}");
 }
 
@@ -144,7 +144,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Copies of all members, to be started at ports of their own.
+/// Copies every member's data directory and returns configurations that use new ports.
 fn copies(cluster: &Cluster) -> Vec<Config> {
     let elsewhere = |config: &Config| {
         let data_dir = config.data_dir.with_extension("copy");
@@ -178,24 +178,24 @@ async fn a_copy_of_a_cluster_leaves_it_alone() {
 
     let mut rehearsal = Vec::new();
     for config in copies {
-        rehearsal.push(Server::start(config).await.expect("a copy starts"));
+        rehearsal.push(Server::start(config).await.expect("start clone"));
     }
     let began = Instant::now();
     let mut slowest = Duration::ZERO;
     for number in 1.. {
         let asked = Instant::now();
-        cluster.client(number % 3).put("key", &number.to_string()).await.expect("it is served as if there were no copy");
+        cluster.client(number % 3).put("key", &number.to_string()).await.expect("put is unaffected by the clones");
         slowest = slowest.max(asked.elapsed());
         if began.elapsed() > Duration::from_secs(3) {
             break;
         }
     }
-    assert!(slowest < Duration::from_secs(1), "a put took {slowest:?}");
-    assert_eq!(cluster.client(leader).status().await.unwrap().raft_term, term, "nobody stood for election");
+    assert!(slowest < Duration::from_secs(1), "slowest put took {slowest:?}");
+    assert_eq!(cluster.client(leader).status().await.unwrap().raft_term, term, "unexpected election");
     let status = status_with_strangers(&cluster, leader, 2).await;
     assert!(status.contains("another process calls itself m") && status.contains("listening on http://127.0.0.1:"), "{status}");
 
-    // A member that is down is not replaced by its copy, and is let in when it is back.
+    // A clone cannot replace a member that is down, and the original is accepted when it restarts.
     let down = (leader + 1) % 3;
     cluster.kill(down).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -203,7 +203,7 @@ async fn a_copy_of_a_cluster_leaves_it_alone() {
     let peers = metrics.lines().filter(|line| line.starts_with("etcd_network_active_peers{") && line.ends_with(" 1")).count();
     assert_eq!(peers, 1, "{metrics}");
     cluster.run(down).await;
-    assert!(timeout(Duration::from_secs(5), cluster.members[down].as_ref().unwrap().ready()).await.expect("it is let in"));
+    assert!(timeout(Duration::from_secs(5), cluster.members[down].as_ref().unwrap().ready()).await.expect("original member rejoins"));
     for copy in rehearsal {
         copy.kill().await;
     }
@@ -215,11 +215,11 @@ async fn one_wrong_port_in_one_list_of_members_is_told_by_both_sides() {
     cluster.configs[0].initial_cluster[2].peer_urls = vec![local(free_port())];
     let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(Server::start(config.clone()))).collect();
     for (index, member) in starting.into_iter().enumerate() {
-        cluster.members[index] = Some(member.await.unwrap().expect("it founds a cluster"));
+        cluster.members[index] = Some(member.await.unwrap().expect("bootstrap member"));
     }
     let ids = [0, 1].map(|index| format!("cluster {:x}", cluster.members[index].as_ref().unwrap().cluster_id()));
     assert_ne!(ids[0], ids[1]);
-    // The first knows the second, and is called by a third that is not on its list; to both of them it is a member.
+    // m1 rejects both m2 and m3, which connects although it is not in m1's membership. m2 and m3 each reject only m1.
     for (index, strangers) in [(0, 2), (1, 1), (2, 1)] {
         let status = status_with_strangers(&cluster, index, strangers).await;
         assert!(ids.iter().all(|id| status.contains(id)) && status.contains("--initial-cluster"), "{status}");

@@ -1,4 +1,4 @@
-//! A member stays out of a cluster that is newer than supported.
+//! A member does not join a cluster whose version is newer than it supports.
 
 use crate::support::Cluster;
 use etcd_migrate::bolt::Writer;

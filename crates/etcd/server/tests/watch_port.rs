@@ -1,4 +1,4 @@
-//! Streams of watches: how they end, what they are split into, and what is counted of them.
+//! Watch streams: termination, fragmentation and metrics.
 
 use crate::support::Cluster;
 use etcd_wire::grpc::Streaming;
@@ -26,14 +26,14 @@ impl Watching {
         let (asks, requests) = mpsc::unbounded_channel();
         let mut request = Request::new(UnboundedReceiverStream::new(requests));
         if requires_leader {
-            request.metadata_mut().insert("hasleader", "true".parse().expect("a value"));
+            request.metadata_mut().insert("hasleader", "true".parse().expect("valid metadata value"));
         }
         let responses = WatchClient::new(channel).watch(request).await?.into_inner();
         Ok(Watching { asks, responses })
     }
 
     fn ask(&self, union: Option<RequestUnion>) {
-        self.asks.send(WatchRequest { request_union: union }).expect("an open stream");
+        self.asks.send(WatchRequest { request_union: union }).expect("stream is open");
     }
 
     fn create(&self, request: WatchCreateRequest) {
@@ -41,12 +41,11 @@ impl Watching {
     }
 
     async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let message = timeout(Duration::from_secs(30), self.responses.message()).await.expect("within half a minute");
-        message.map(|response| response.expect("a stream ends with a reason"))
+        let message = timeout(Duration::from_secs(30), self.responses.message()).await.expect("response within 30 s");
+        message.map(|response| response.expect("stream ends only with an error status"))
     }
 }
 
-/// All keys.
 fn everything() -> WatchCreateRequest {
     WatchCreateRequest { range_end: "\0".into(), ..WatchCreateRequest::default() }
 }
@@ -90,7 +89,7 @@ async fn a_revision_is_split_only_for_who_agreed() {
     }
     let all = DeleteRangeRequest { key: "\0".into(), range_end: "\0".into(), prev_kv: false };
     KvClient::new(client.channel.clone()).delete_range(all).await.unwrap();
-    // A million bytes, in pieces of less than 16 + 512 KiB.
+    // 1 MB of events, in fragments smaller than 16 + 512 KiB.
     let mut told = [Vec::new(), Vec::new()];
     while told
         .iter()
@@ -125,7 +124,7 @@ async fn without_a_leader_for_long_streams_that_require_one_end() {
     let refused = Watching::open(channel, true).await.err().unwrap();
     assert_eq!(said(&refused), (Code::Unavailable, "etcdserver: no leader"));
     patient.ask(Some(RequestUnion::ProgressRequest(WatchProgressRequest {})));
-    assert_eq!(patient.next().await.unwrap().watch_id, -1, "this one lives on");
+    assert_eq!(patient.next().await.unwrap().watch_id, -1, "stream without `hasleader` should stay open");
 }
 
 #[tokio::test]
@@ -137,14 +136,15 @@ async fn a_new_stream_waits_for_a_leader_as_long_as_an_open_one() {
     while client.status().await.unwrap().leader != 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    // The watches of a leader that died arrive at the others just now, and a client gives up a watch that is told of no leader.
+    // A failed leader's watchers reconnect to the other members at exactly this point, and clients abandon a watch on a "no
+    // leader" error.
     let mut arrives = Watching::open(client.channel.clone(), true).await.unwrap();
     arrives.create(everything());
     assert!(arrives.next().await.unwrap().created);
     let mut keep_alive = Request::new(UnboundedReceiverStream::new(mpsc::unbounded_channel().1));
-    keep_alive.metadata_mut().insert("hasleader", "true".parse().expect("a value"));
+    keep_alive.metadata_mut().insert("hasleader", "true".parse().expect("valid metadata value"));
     LeaseClient::new(client.channel.clone()).lease_keep_alive(keep_alive).await.unwrap();
-    // Its patience has an end, which a stream does not put off that comes late.
+    // The grace period is bounded, and a stream opened later does not extend it.
     assert_eq!(said(&arrives.next().await.unwrap_err()), (Code::Unavailable, "etcdserver: no leader"));
     let late = Watching::open(client.channel, true).await.err().unwrap();
     assert_eq!(said(&late), (Code::Unavailable, "etcdserver: no leader"));
@@ -183,7 +183,7 @@ async fn streams_and_watchers_are_counted_under_etcds_names() {
         r#"grpc_server_started_total{grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"} 1"#,
         r#"etcd_server_client_requests_total{type="stream",client_api_version="unknown"} 1"#,
     ] {
-        assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
+        assert!(text.lines().any(|found| found == line), "{line} not found in\n{text}");
     }
     assert!(
         text.contains("etcd_network_client_grpc_sent_bytes_total ")
@@ -196,7 +196,7 @@ async fn streams_and_watchers_are_counted_under_etcds_names() {
     let expected = "grpc: received message larger than max (3000008 vs. 2097152)";
     assert_eq!((refused.code(), &refused.message()[..40]), (Code::ResourceExhausted, &expected[..40]), "{refused}");
     drop(watching);
-    // A client that has seen enough has not failed: alert rules go by that.
+    // A client that closes its stream must not count as a failure, because alert rules use the status code.
     let mut enough = Watching::open(client.channel.clone(), false).await.unwrap();
     enough.create(everything());
     assert!(enough.next().await.unwrap().created);
@@ -223,7 +223,7 @@ async fn the_past_is_told_from_the_disk_after_a_restart() {
     }
     cluster.stop(0).await;
     cluster.run(0).await;
-    // Nothing of this is in memory any more, and it is more than a page.
+    // After the restart the history is only on disk, and it spans more than one page.
     let mut watching = Watching::open(cluster.client(0).channel, false).await.unwrap();
     watching.create(WatchCreateRequest { start_revision: 1, prev_kv: true, ..everything() });
     assert!(watching.next().await.unwrap().created);

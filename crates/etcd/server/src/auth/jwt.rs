@@ -1,4 +1,5 @@
-//! JSON Web Tokens (RFC 7519). Each names its user and is signed with a key that all members have (etcd: jwt.go, options.go).
+//! JSON Web Tokens (RFC 7519). A token carries the user name, and is signed with a key shared by all members (etcd: jwt.go,
+//! options.go).
 
 use super::error::TokenOptionError;
 use base64::Engine;
@@ -19,7 +20,7 @@ use token::{Header, ParsedClaims};
 
 mod token;
 
-/// So many tokens that were found to be good are remembered: a client brings the same one with each request.
+/// Maximum number of cached verified tokens. Clients send the same token with every request.
 const REMEMBERED: usize = 4096;
 
 /// The algorithm that signs and verifies tokens.
@@ -68,11 +69,11 @@ enum Verifier {
 /// Signs and verifies tokens.
 pub struct JwtKeys {
     method: String,
-    /// None, if only the public key is here: then nobody can log in at this member.
+    /// `None` if only the public key is configured, in which case this member cannot issue tokens.
     signer: Option<Signer>,
     verifier: Verifier,
     ttl: Duration,
-    /// Whose the good tokens are, and until when.
+    /// Cached claims of tokens with a verified signature.
     verified: Mutex<HashMap<String, ParsedClaims>>,
 }
 
@@ -85,7 +86,7 @@ struct ClaimsToSign<'a> {
 }
 
 impl JwtKeys {
-    /// From the content of the key files; for HMAC the private one alone counts, as it is.
+    /// Parses the contents of the key files. HMAC uses only `private`, as the raw secret.
     pub(super) fn new(
         method: &str,
         public: Option<&[u8]>,
@@ -119,7 +120,7 @@ impl JwtKeys {
         Ok(JwtKeys { method: method.to_owned(), signer, verifier, ttl, verified: Mutex::default() })
     }
 
-    /// Creates a token for a user who has logged in. The error text is etcd's.
+    /// Issues a token for an authenticated user. The error text is etcd's.
     pub(super) fn token(&self, user: &str, revision: u64) -> Result<String, &'static str> {
         let signer = self.signer.as_ref().ok_or("auth: token signing attempted with verify-only key")?;
         let exp = (now() + self.ttl.as_secs_f64()) as u64;
@@ -131,15 +132,15 @@ impl JwtKeys {
         Ok(token)
     }
 
-    /// Whose token this is, and of which auth revision.
+    /// Returns the user and auth revision of a valid token.
     pub(super) fn user_of(&self, token: &str) -> Option<(Bytes, u64)> {
         let now = now();
-        let known = self.verified.lock().expect("nobody panics while holding it").get(token).cloned();
+        let known = self.verified.lock().expect("lock is not poisoned").get(token).cloned();
         let claims = match known {
             Some(claims) => claims,
             None => {
                 let claims = self.verify(token)?;
-                let mut verified = self.verified.lock().expect("nobody panics while holding it");
+                let mut verified = self.verified.lock().expect("lock is not poisoned");
                 if verified.len() >= REMEMBERED {
                     verified.clear();
                 }
@@ -195,10 +196,10 @@ fn signer(how: SigningMethod, file: &[u8]) -> Option<Signer> {
     }
 }
 
-/// As it is compared with signatures. That it is of the right kind shows then.
+/// Extracts the raw public key. Only its shape is checked here; a key of the wrong type fails at verification.
 fn public_key(how: SigningMethod, file: &[u8]) -> Option<Vec<u8>> {
     let key = tls::public_key_bits(file)?;
-    // A point of P-256 or P-384, not compressed; a point of Edwards' curve; two numbers in DER.
+    // An uncompressed P-256 or P-384 point, an Ed25519 point, or a DER-encoded RSA modulus and exponent.
     let fits = match how {
         SigningMethod::Ecdsa(..) => matches!((key.len(), key.first()), (65 | 97, Some(4))),
         SigningMethod::Ed25519 => key.len() == 32,
@@ -213,14 +214,14 @@ fn unfit(option: &'static str, method: &str) -> TokenOptionError {
 }
 
 fn encode(part: &impl Serialize) -> String {
-    URL_SAFE_NO_PAD.encode(serde_json::to_vec(part).expect("numbers and text"))
+    URL_SAFE_NO_PAD.encode(serde_json::to_vec(part).expect("header and claims are serializable"))
 }
 
 fn now() -> f64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
 
-/// Without the keys.
+/// Omits the keys.
 impl fmt::Debug for JwtKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JwtKeys").field("method", &self.method).field("ttl", &self.ttl).finish_non_exhaustive()

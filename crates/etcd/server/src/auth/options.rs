@@ -5,21 +5,21 @@ use super::error::{NAMES, TokenOptionError};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a JWT is good unless the option says otherwise, as in etcd.
+/// Default JWT lifetime, as in etcd.
 const TTL: Duration = Duration::from_secs(5 * 60);
 
-/// The kind of token by which members recognize a logged-in user.
+/// The type of token issued to authenticated users.
 #[derive(Clone, Debug, Default)]
 pub enum TokenKind {
-    /// Each remembers all tokens.
+    /// Random tokens, which every member keeps in memory.
     #[default]
     Simple,
-    /// The token itself says it.
+    /// Self-contained signed tokens.
     Jwt(Arc<JwtKeys>),
 }
 
 impl TokenKind {
-    /// Reads the option, and the files that it names. `span` reads a time as etcd's flags have it.
+    /// Parses the option and reads its key files. `parse_duration` parses the duration syntax of etcd's flags.
     pub fn read(option: &str, span: impl Fn(&str) -> Option<Duration>) -> Result<TokenKind, TokenOptionError> {
         let mut parts = option.split(',');
         match parts.next() {

@@ -1,8 +1,8 @@
 //! Hashes and verifies passwords.
 //!
-//! That is slow on purpose: a tenth of a second of a processor, or whatever `--bcrypt-cost` says. So it has threads of its own, and only so many may
-//! wait for them. Threads for a crowd give way to all others. Who comes alone does not wait for a processor that other programs use: an
-//! application that must log in again in time would fail.
+//! bcrypt is slow by design (about 100 ms of CPU time, depending on `--bcrypt-cost`), so it runs on dedicated threads with a
+//! bounded queue. Concurrent jobs run at low priority. A lone job runs at normal priority, so that other processes cannot starve
+//! an application that must reauthenticate before a deadline.
 
 use crate::priority::give_way;
 use keyspace::PasswordHash;
@@ -12,21 +12,21 @@ use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread::available_parallelism;
 use tokio::sync::{Semaphore, oneshot};
 
-/// More threads than this are never needed.
+/// Maximum number of low-priority worker threads.
 const THREADS_MAX: usize = 4;
-/// With so many waiting the last one would time out.
+/// Maximum number of pending jobs. Jobs queued beyond this would time out.
 const WAITING_MAX: usize = 128;
-/// bcrypt looks at no more of a password.
+/// bcrypt ignores any further bytes.
 const BYTES_MAX: usize = 72;
 
 type PasswordJob = Box<dyn FnOnce() + Send>;
 
-/// The reason why a password was not hashed or verified.
+/// An error from hashing or verifying a password.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum PasswordHashingError {
-    /// Too many others wait.
+    /// The queue is full.
     Busy,
-    /// The password is longer than what would count of it.
+    /// The password exceeds bcrypt's length limit.
     TooLong,
 }
 
@@ -38,18 +38,17 @@ struct PasswordQueues {
 /// The threads that hash and verify passwords.
 pub(crate) struct PasswordWorkers {
     cost: u32,
-    /// Started when they are needed for the first time.
+    /// Started on first use.
     jobs: OnceLock<PasswordQueues>,
     places: Arc<Semaphore>,
 }
 
 impl PasswordWorkers {
-    /// `cost`: as many times is the work doubled.
+    /// `cost` is the bcrypt cost: the base-2 logarithm of the number of rounds.
     pub(crate) fn new(cost: u32) -> PasswordWorkers {
         PasswordWorkers { cost, jobs: OnceLock::new(), places: Arc::new(Semaphore::new(WAITING_MAX)) }
     }
 
-    /// Makes a hash of a new password.
     pub(crate) async fn hash(&self, password: String) -> Result<PasswordHash, PasswordHashingError> {
         if password.len() > BYTES_MAX {
             return Err(PasswordHashingError::TooLong);
@@ -57,15 +56,15 @@ impl PasswordWorkers {
         let cost = self.cost;
         self.run(move || {
             let mut salt = [0; 16];
-            SystemRandom::new().fill(&mut salt).expect("the system has random numbers");
-            let parts = bcrypt::hash_with_salt(password, cost, salt).expect("the cost was checked at the start");
-            // Go's version of the format; what it says is the same.
+            SystemRandom::new().fill(&mut salt).expect("the system RNG is available");
+            let parts = bcrypt::hash_with_salt(password, cost, salt).expect("the cost was validated at startup");
+            // Use Go's `$2a$` prefix; the hash itself is the same.
             PasswordHash(parts.format_for_version(bcrypt::Version::TwoA).into())
         })
         .await
     }
 
-    /// Whether this is the password of which the hash was made.
+    /// Verifies a password against a hash.
     pub(crate) async fn matches(&self, password: String, hash: PasswordHash) -> Result<bool, PasswordHashingError> {
         self.run(move || str::from_utf8(&hash.0).is_ok_and(|hash| bcrypt::verify(password, hash).unwrap_or(false))).await
     }
@@ -74,7 +73,7 @@ impl PasswordWorkers {
         let place = self.places.clone().try_acquire_owned().map_err(|_| PasswordHashingError::Busy)?;
         let (answer, answered) = oneshot::channel();
         let job = move || {
-            // Who has gone meanwhile needs no answer.
+            // Skip the work if the request was canceled.
             if !answer.is_closed() {
                 let _ = answer.send(work());
             }
@@ -89,13 +88,13 @@ impl PasswordWorkers {
 
 impl PasswordQueues {
     fn start() -> PasswordQueues {
-        // One processor is left for everything else, if there are several.
+        // On a multi-core host, leave one CPU for other work.
         let threads = available_parallelism().map_or(1, NonZero::get).saturating_sub(1).clamp(1, THREADS_MAX);
         PasswordQueues { alone: start(1, || ()), crowd: start(threads, give_way) }
     }
 }
 
-/// Threads that end when nobody can send them anything any more.
+/// Spawns worker threads, which exit when the returned sender is dropped.
 fn start(threads: usize, begin: fn()) -> mpsc::Sender<PasswordJob> {
     let (jobs, received) = mpsc::channel::<PasswordJob>();
     let received = Arc::new(Mutex::new(received));
@@ -104,13 +103,13 @@ fn start(threads: usize, begin: fn()) -> mpsc::Sender<PasswordJob> {
         let thread = std::thread::Builder::new().name("passwords".to_owned()).spawn(move || {
             begin();
             loop {
-                let job = received.lock().expect("nobody panics while holding it").recv();
+                let job = received.lock().expect("lock is not poisoned").recv();
                 let Ok(job) = job else { return };
                 job();
             }
         });
         if let Err(error) = thread {
-            tracing::warn!(%error, "there are fewer threads for passwords than processors");
+            tracing::warn!(%error, "cannot spawn a password hashing thread");
         }
     }
     jobs
@@ -129,7 +128,7 @@ mod tests {
         assert_eq!(passwords.matches("geheim".to_owned(), hash.clone()).await, Ok(true));
         assert_eq!(passwords.matches("Geheim".to_owned(), hash.clone()).await, Ok(false));
         assert_eq!(format!("{hash:?}"), "…");
-        // No password is that of a user who has none.
+        // A user without a password never matches.
         assert_eq!(passwords.matches(String::new(), PasswordHash::default()).await, Ok(false));
         assert_eq!(passwords.hash("x".repeat(73)).await, Err(PasswordHashingError::TooLong));
     }

@@ -1,6 +1,6 @@
-//! Simple tokens: sixteen letters plus the index of the last entry that the issuing member had applied (etcd: simple_token.go).
+//! Simple tokens: a 16-letter random prefix plus the applied index of the issuing member (etcd: simple_token.go).
 //!
-//! Each log-in goes through the log, so each member knows each token, and forgets it by its own clock when it was not used for a while.
+//! Every login goes through the Raft log, so all members know every token. Each member expires idle tokens by its local clock.
 
 use super::TokenKind;
 use bytes::Bytes;
@@ -12,13 +12,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// How long a token is before its number.
 const LETTERS: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-/// With fewer tokens than this nobody looks for those that have run out.
+/// Minimum table size at which expired tokens are purged.
 const FEW: usize = 1024;
 
-/// This member's record of logged-in users, and whether authentication is enabled.
+/// This member's record of authenticated users, and whether authentication is enabled.
 pub(crate) struct Authenticator {
     kind: TokenKind,
     enabled: AtomicBool,
@@ -30,9 +29,9 @@ pub(crate) struct Authenticator {
 
 #[derive(Default)]
 struct SimpleTokenTable {
-    /// By their letters.
+    /// Keyed by token prefix.
     known: HashMap<Bytes, SimpleTokenEntry>,
-    /// With so many, those that have run out are looked for.
+    /// Table size that triggers the next purge of expired tokens.
     crowd: usize,
 }
 
@@ -44,16 +43,15 @@ struct SimpleTokenEntry {
 /// The result of looking up a token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum TokenLookup {
-    /// This user. `revision`: the auth revision that the token says; `None`: it says none.
+    /// The token is valid. `revision` is its auth revision, if it carries one.
     User { name: Bytes, revision: Option<u64> },
-    /// The token is not known here. Another member may have issued it after applying the entry with this index.
+    /// The token is unknown to this member. Another member may have issued it at applied index `issued_index`.
     Unknown { after: u64 },
-    /// Nobody.
     Invalid,
 }
 
 impl Authenticator {
-    /// Nobody has logged in yet. A token is forgotten when it was not used for `patience`.
+    /// Simple tokens expire after being idle for `ttl`.
     pub(crate) fn new(kind: TokenKind, patience: Duration, store: &AuthStore) -> Authenticator {
         let (enabled, alarmed, revision) = Default::default();
         let logins = Authenticator { kind, enabled, alarmed, revision, tokens: Mutex::default(), patience };
@@ -61,17 +59,16 @@ impl Authenticator {
         logins
     }
 
-    /// Whether rights are judged.
+    /// Whether authentication is enabled.
     pub(crate) fn are_needed(&self) -> bool {
         self.enabled.load(Ordering::Acquire)
     }
 
-    /// Whether an alarm is raised: Go's members may judge nothing then.
+    /// Whether an alarm is active, in which case Go members may skip permission checks.
     pub(crate) fn is_alarmed(&self) -> bool {
         self.alarmed.load(Ordering::Acquire)
     }
 
-    /// Notes whether one is.
     pub(crate) fn note_alarms(&self, raised: bool) {
         self.alarmed.store(raised, Ordering::Release);
     }
@@ -81,7 +78,7 @@ impl Authenticator {
         self.revision.load(Ordering::Acquire)
     }
 
-    /// Notes what was applied.
+    /// Updates the tokens and the cached auth state after entries were applied.
     pub(crate) fn note(&self, store: &AuthStore, news: Vec<LoginEvent>) {
         for news in news {
             match news {
@@ -95,7 +92,8 @@ impl Authenticator {
         self.enabled.store(store.is_enabled(), Ordering::Release);
     }
 
-    /// Another state took the place of the one here: who has logged in or out meanwhile is not known. Clients log in again by themselves.
+    /// Invalidates all simple tokens. This is needed when the state is replaced, because the skipped logins and revocations are
+    /// unknown. Clients reauthenticate automatically.
     pub(crate) fn forget_all(&self) {
         self.tokens().known.clear();
     }
@@ -107,12 +105,12 @@ impl Authenticator {
             tokens.known.retain(|_, login| login.ends > now);
             tokens.crowd = tokens.known.len() * 2;
         }
-        // Slices would keep alive the entry that they came with.
+        // Copy the bytes, because slices would keep the whole log entry alive.
         let login = SimpleTokenEntry { user: Bytes::copy_from_slice(user), ends: now + self.patience };
         tokens.known.insert(Bytes::copy_from_slice(token), login);
     }
 
-    /// Whose token this is.
+    /// Resolves a token to its user, and extends the lifetime of a simple token.
     pub(crate) fn find(&self, token: &str) -> TokenLookup {
         if let TokenKind::Jwt(keys) = &self.kind {
             return keys
@@ -136,7 +134,7 @@ impl Authenticator {
         }
     }
 
-    /// What a new token begins with; empty if members do not remember those of this kind.
+    /// Generates the random prefix of a simple token. Empty for JWTs, which members do not store.
     pub(crate) fn begin_token(&self) -> Bytes {
         if matches!(self.kind, TokenKind::Jwt(_)) {
             return Bytes::new();
@@ -144,15 +142,15 @@ impl Authenticator {
         let mut letters = Vec::with_capacity(LETTERS);
         while letters.len() < LETTERS {
             let mut drawn = [0; 2 * LETTERS];
-            SystemRandom::new().fill(&mut drawn).expect("the system has random numbers");
-            // As many of each, so that no letter comes more often than another.
+            SystemRandom::new().fill(&mut drawn).expect("the system RNG is available");
+            // Rejection sampling avoids modulo bias.
             let fair = drawn.into_iter().filter(|&byte| usize::from(byte) < 256 / ALPHABET.len() * ALPHABET.len());
             letters.extend(fair.map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]).take(LETTERS - letters.len()));
         }
         letters.into()
     }
 
-    /// The whole token of a user who has logged in. The error is etcd's.
+    /// Builds the complete token for an authenticated user. The error text is etcd's.
     pub(crate) fn finish_token(&self, begun: &Bytes, user: &str, revision: u64, after: u64) -> Result<String, &'static str> {
         match &self.kind {
             TokenKind::Simple => Ok(format!("{}.{after}", String::from_utf8_lossy(begun))),
@@ -161,11 +159,11 @@ impl Authenticator {
     }
 
     fn tokens(&self) -> MutexGuard<'_, SimpleTokenTable> {
-        self.tokens.lock().expect("nobody panics while holding it")
+        self.tokens.lock().expect("lock is not poisoned")
     }
 }
 
-/// Without the tokens.
+/// Omits the tokens.
 impl fmt::Debug for Authenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Logins").field("enabled", &self.enabled).field("revision", &self.revision).finish_non_exhaustive()

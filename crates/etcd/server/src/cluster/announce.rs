@@ -1,4 +1,4 @@
-//! Background tasks of a running member: it announces its name and client URLs, and the leader maintains the cluster version.
+//! Background tasks that publish the member's name and client URLs and, on the leader, maintain the cluster version.
 
 use crate::config::Config;
 use crate::peer::TransportState;
@@ -16,17 +16,17 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-/// How often the leader looks at the members' versions, as in etcd.
+/// Interval at which the leader checks member versions, as in etcd.
 const VERSION_INTERVAL: Duration = Duration::from_secs(4);
-/// A refused announcement is made again after this.
+/// Delay between attempts to publish.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// Announces this member to the cluster, however long that takes; when it returns, the cluster has a leader and this member follows
-/// its log. Each start announces anew: the flags may have changed.
+/// Publishes this member's attributes, retrying indefinitely. On return, the cluster has a leader and this member is replicating
+/// its log. Runs on every start, because the flags may have changed.
 pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, config: Arc<Config>) {
     let client_urls: Vec<String> = config.advertise_client_urls.iter().map(Url::to_string).collect();
     loop {
-        // The cluster version that is stored here may be outdated, or missing.
+        // Wait for a linearizable read, because the local cluster version may be stale or missing.
         let Some(members) = handle.agreed_members().await else {
             info!("waiting for a leader before serving clients");
             tokio::time::sleep(AGAIN).await;
@@ -43,14 +43,14 @@ pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, 
                 let _ = handle.outcome(Operation::Announced).await;
                 return;
             }
-            Ok(Err(error)) => warn!(%error, "could not announce this member"),
-            Err(why) => warn!(?why, "could not announce this member yet"),
+            Ok(Err(error)) => warn!(%error, "failed to publish member attributes"),
+            Err(why) => warn!(?why, "failed to publish member attributes; retrying"),
         }
         tokio::time::sleep(AGAIN).await;
     }
 }
 
-/// While this member leads: agrees with the others on the version of the cluster, which is the lowest of theirs.
+/// While this member is the leader, keeps the cluster version at the lowest version of all members.
 pub(crate) async fn keep_cluster_version(handle: ReplicaHandle, board: StatusBoard, shared: Arc<TransportState>) {
     let mut leadership: watch::Receiver<_> = board.leadership();
     loop {
@@ -71,17 +71,17 @@ async fn agree(handle: &ReplicaHandle, shared: &TransportState) {
     let lowest = peers.iter().copied().fold(Version::parse(SERVER), Option::min);
     let now = status.cluster_version.as_deref().and_then(Version::parse);
     let wanted = match (now, lowest) {
-        // Nobody has decided yet: the lowest if all said theirs, else what every version can work in.
+        // No cluster version yet: use the lowest version if all peers responded, and otherwise the minimum supported one.
         (None, Some(lowest)) => lowest.cluster(),
-        (None, None) => Version::parse(MIN_CLUSTER).expect("our own constant"),
-        // Later only upwards, and within one major version (etcd: IsValidVersionChange).
+        (None, None) => Version::parse(MIN_CLUSTER).expect("MIN_CLUSTER is a valid version"),
+        // After that, only upgrade, and only within the major version (etcd: IsValidVersionChange).
         (Some(now), Some(lowest)) if lowest.major == now.major && lowest.minor > now.minor => lowest.cluster(),
         _ => return,
     };
     shared.has_legacy_peer.store(has_legacy_peer(now, &peers), Ordering::Relaxed);
-    info!(version = %wanted, "setting the cluster's version");
+    info!(version = %wanted, "setting the cluster version");
     if let Err(why) = handle.ask(Operation::Write(Command::ClusterVersion(wanted.to_string()))).await {
-        warn!(?why, "could not set the cluster's version");
+        warn!(?why, "failed to set the cluster version");
     }
 }
 

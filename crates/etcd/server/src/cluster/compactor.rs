@@ -1,12 +1,12 @@
 //! Auto-compaction: the leader compacts history older than a number of revisions or a period of time.
 //!
-//! It works as in etcd (server/etcdserver/api/v3compactor). Every member samples the revision regularly, so a new leader knows the
-//! past revisions. Only the leader compacts.
+//! It works as in etcd (server/etcdserver/api/v3compactor). Every member samples the revision regularly, so a new leader knows
+//! the past revisions. Only the leader compacts.
 //!
 //! ```text
-//!   revision  every 5 minutes: at the revision now less the retention
-//!   periodic  looks ten times an hour, or ten times a retention that is shorter; from one retention on, every hour (or every
-//!             retention that is shorter): at the oldest revision seen, which is that of one retention and one look ago
+//!   revision  every 5 minutes, compacts at the current revision minus the retention
+//!   periodic  samples ten times per interval, where interval = min(retention, 1 h); after the first retention period, compacts
+//!             once per interval at the oldest sample, whose age is the retention plus one sampling interval
 //! ```
 
 use crate::config::Retention;
@@ -19,34 +19,34 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// How often history is cut behind a number of revisions.
+/// Interval between compactions in revision mode.
 const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
-/// How often history is cut behind a time, at most.
+/// Maximum interval between compactions in periodic mode.
 const PERIOD_INTERVAL_MAX: Duration = Duration::from_secs(60 * 60);
-/// So many looks at the revision come on each such interval.
+/// Number of revision samples per compaction interval.
 const LOOKS: u32 = 10;
 
-/// Decides when to compact, and at which revision. Time is an argument.
+/// Decides when to compact, and at which revision. The caller supplies the time.
 #[derive(Debug)]
 enum Compactor {
     Revision {
         retention: u64,
-        /// The revision of the last compaction, so that an idle store is left alone.
+        /// Revision of the last compaction, to avoid compacting an idle store again.
         last: i64,
     },
     Periodic {
         period: Duration,
-        /// The revision at each look, oldest first.
+        /// Sampled revisions, oldest first.
         looks: VecDeque<i64>,
-        /// When it last compacted; at first, when it began.
+        /// Time of the last compaction; initially the start time.
         last: Duration,
-        /// How long after that the next one comes: a whole period at first.
+        /// Delay until the next compaction; initially the full retention period.
         interval: Duration,
     },
 }
 
 impl Compactor {
-    /// Begins at `now`, which is measured from any moment, at this revision.
+    /// `now` is relative to an arbitrary origin, and `revision` is the current revision.
     fn new(retention: Retention, now: Duration, revision: i64) -> Compactor {
         match retention {
             Retention::Revisions(retention) => Compactor::Revision { retention, last: 0 },
@@ -56,7 +56,6 @@ impl Compactor {
         }
     }
 
-    /// How long to wait for the next look.
     fn pause(&self) -> Duration {
         match self {
             Compactor::Revision { .. } => REVISION_INTERVAL,
@@ -64,7 +63,7 @@ impl Compactor {
         }
     }
 
-    /// Whether to compact at this look, and where.
+    /// Returns the revision to compact at, if a compaction is due.
     fn look(&self, now: Duration, leads: bool, revision: i64) -> Option<i64> {
         match self {
             _ if !leads => None,
@@ -77,7 +76,7 @@ impl Compactor {
         }
     }
 
-    /// Remembers a compaction that was done at `now`, or had been done already.
+    /// Records that the history is compacted at `target`, by this request or an earlier one.
     fn compacted(&mut self, now: Duration, at: i64) {
         match self {
             Compactor::Revision { last, .. } => *last = at,
@@ -85,7 +84,7 @@ impl Compactor {
         }
     }
 
-    /// Ends a look: remembers the revision.
+    /// Records the current revision at the end of a tick.
     fn note(&mut self, tried: bool, revision: i64) {
         let pause = self.pause();
         let Compactor::Periodic { period, looks, interval, .. } = self else { return };
@@ -100,7 +99,7 @@ impl Compactor {
     }
 }
 
-/// Compacts for as long as the member lives.
+/// Runs auto-compaction for the lifetime of the member.
 pub(crate) async fn run(handle: ReplicaHandle, board: StatusBoard, retention: Retention) {
     let beginning = Instant::now();
     let mut compactor = Compactor::new(retention, Duration::ZERO, board.revision());
@@ -116,20 +115,20 @@ pub(crate) async fn run(handle: ReplicaHandle, board: StatusBoard, retention: Re
     }
 }
 
-/// Compacts; whether that need not be tried again.
+/// Proposes a compaction. Returns false if it must be retried.
 async fn compact(handle: &ReplicaHandle, revision: i64) -> bool {
     match handle.ask(Operation::Write(Command::Compact(CompactRequest { revision, ..CompactRequest::default() }))).await {
         Ok(Ok(_)) => {
-            info!(revision, "compacted by itself");
+            info!(revision, "completed auto-compaction");
             true
         }
         Ok(Err(KeyspaceError::Compacted)) => true,
         Ok(Err(error)) => {
-            warn!(%error, revision, "could not compact by itself; trying again later");
+            warn!(%error, revision, "auto-compaction failed; will retry");
             false
         }
         Err(why) => {
-            warn!(?why, revision, "could not compact by itself; trying again later");
+            warn!(?why, revision, "auto-compaction failed; will retry");
             false
         }
     }
@@ -141,7 +140,7 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// Looks for as long as told; the store gains one revision a minute. Returns the minutes and revisions of compactions.
+    /// Simulates a store that gains one revision per minute. Returns the (minute, revision) of each compaction.
     fn compactions(retention: Retention, minutes: u32, leads: impl Fn(u32) -> bool) -> Vec<(u32, i64)> {
         let revision = |now: Duration| 1 + (now.as_secs() / 60) as i64;
         let mut compactor = Compactor::new(retention, Duration::ZERO, 1);

@@ -1,16 +1,15 @@
-//! Corruption checks: compares the HashKV checksums of all members.
+//! Corruption checks, which compare the KV hashes of all members.
 //!
 //! ```text
-//!   at the start    before a member serves, if configured: its own history against the others'
-//!   compactions     every minute the leader compares the checksums that all members took of the latest compactions: free, since
-//!                   they were taken anyway
-//!   whole           now and then the leader takes its own checksum and asks the others for theirs: reads everything, so by itself
-//!                   it does so rarely enough to cost next to nothing
+//!   initial      if enabled, a member compares its history with its peers' before serving
+//!   compaction   every minute, the leader compares the hashes of recent compactions; cheap, because members compute them anyway
+//!   full         the leader periodically has all members hash their whole history; this reads all data, so by default it runs
+//!                rarely enough to have negligible cost
 //! ```
 //!
-//! Checksums are comparable if they were taken up to the same revision from the same compaction on. The questions are etcd's
-//! (`/members/hashkv`), so that Go members take part. Where they differ the alarm CORRUPT is raised, for the members that a
-//! majority speaks against, and for member 0 if there is no majority (etcd 3.6's rule; 3.5 always names member 0).
+//! Hashes are comparable if they have the same revision and compact revision. The checks use etcd's `/members/hashkv`, so Go
+//! members take part. A mismatch raises the CORRUPT alarm for the members that disagree with the majority, or for member 0 if
+//! there is no majority (as in etcd 3.6; 3.5 always uses member 0).
 
 use crate::error::StartError;
 use crate::peer::TransportState;
@@ -26,22 +25,22 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
-/// How long the leader waits between checks of the whole history, by itself.
+/// Default interval between full checks.
 const WHOLE_INTERVAL: Duration = Duration::from_secs(600);
-/// And at least so many times as long as the last one took.
+/// The default interval is at least this multiple of the last full check's duration.
 const WHOLE_SHARE: u32 = 200;
 
-/// So often the newest compaction is asked about, if a member has no checksum of it: one that was restarted has none any more, and
-/// would read its whole history each time for one that cannot be compared.
+/// Maximum attempts to compare the newest compaction. A restarted member has lost its compaction hashes, and would scan its whole
+/// history on each attempt only to return an incomparable hash.
 const TRIES: u32 = 3;
 
 /// The schedule of the corruption checks.
 pub(crate) struct CheckSchedule {
-    /// The compactions.
+    /// Interval between compaction hash checks.
     pub(crate) compactions: Duration,
-    /// The whole; `None`: as [`WHOLE_INTERVAL`] and [`WHOLE_SHARE`] say.
+    /// Interval between full checks. If `None`, it is derived from [`FULL_CHECK_INTERVAL`] and [`FULL_CHECK_IDLE_FACTOR`].
     pub(crate) whole: Option<Duration>,
-    /// How long a member may take to answer.
+    /// Timeout for a peer's response.
     pub(crate) patience: Duration,
 }
 
@@ -49,7 +48,7 @@ pub(crate) struct CheckSchedule {
 #[derive(Debug, Default)]
 struct CheckedCompactions {
     upto: i64,
-    /// How often the newest was asked about in vain.
+    /// Inconclusive attempts to check the newest compaction.
     tries: u32,
 }
 
@@ -66,13 +65,13 @@ impl CheckedCompactions {
     }
 }
 
-/// A peer's answer to a checksum request.
+/// A peer's response to a hash request.
 struct PeerHash {
     member: NodeId,
     hash: Result<HashKv, PeerHashError>,
 }
 
-/// Checks for as long as the member lives.
+/// Runs the periodic checks for the lifetime of the member.
 pub(crate) async fn watch(handle: ReplicaHandle, board: StatusBoard, shared: Arc<TransportState>, pace: CheckSchedule) {
     let mut checked = CheckedCompactions::default();
     let mut whole_at = Instant::now() + pace.whole.unwrap_or(WHOLE_INTERVAL);
@@ -105,7 +104,8 @@ struct CorruptionCheck<'a> {
 }
 
 impl CorruptionCheck<'_> {
-    /// Compares the latest compaction that all members have a checksum of (etcd: CompactHashCheck). `None`: it could not be done.
+    /// Compares the latest compaction for which all members have a hash (etcd: CompactHashCheck). Returns `None` if the check
+    /// could not run.
     async fn compactions(&self, checked: &mut CheckedCompactions) -> Option<()> {
         let Ok(Ok(Answer::CompactionHashes(known))) = self.handle.ask(Operation::ReadHere(Query::CompactionHashes)).await else {
             return None;
@@ -119,7 +119,7 @@ impl CorruptionCheck<'_> {
                 return Some(());
             }
             if comparable.len() == others {
-                info!(revision = mine.hash_revision, members = others + 1, "all members agree on what a compaction kept");
+                info!(revision = mine.hash_revision, members = others + 1, "compaction hashes match on all members");
                 checked.done(mine.hash_revision);
                 return Some(());
             }
@@ -130,17 +130,17 @@ impl CorruptionCheck<'_> {
         Some(())
     }
 
-    /// Compares everything (etcd: PeriodicCheck).
+    /// Compares hashes of the whole history (etcd: PeriodicCheck).
     async fn whole(&self) -> Option<()> {
-        // Skip the check if there are no keys. In etcd the checksum of a compaction and a requested checksum then cover different
-        // data, and a peer may answer with either.
+        // Skip the check if there are no keys. In etcd, the compaction hash and an on-demand hash then cover different data, and
+        // a peer may respond with either.
         if self.handle.machine_status().await?.keys == 0 {
             return None;
         }
         let mine = self.handle.hash_kv(0).await?.ok()?;
         let members = self.handle.members().await?.members;
         let answers = ask(self.shared, &members, mine.hash_revision, self.patience).await;
-        // Whatever the others held then, a leader that is confirmed now holds by now.
+        // A linearizable read reflects everything that the peers had applied when they responded.
         let Ok(Ok(Answer::Status(now))) = self.handle.ask(Operation::Read(Query::Status)).await else { return None };
         let ahead: Vec<u64> = answers
             .iter()
@@ -150,7 +150,7 @@ impl CorruptionCheck<'_> {
             .map(|answered| answered.member.0)
             .collect();
         if !ahead.is_empty() {
-            error!(?ahead, revision = now.revision, compacted = now.compacted, "members are ahead of their leader");
+            error!(?ahead, revision = now.revision, compacted = now.compacted, "followers are ahead of the leader");
             self.raise(&[0]).await;
             return Some(());
         }
@@ -159,13 +159,13 @@ impl CorruptionCheck<'_> {
             info!(
                 revision = mine.hash_revision,
                 members = comparable.len() + 1,
-                "compared the history of members: no difference"
+                "periodic corruption check passed"
             );
         }
         Some(())
     }
 
-    /// Raises the alarm if any differs; whether it did.
+    /// Raises the CORRUPT alarm and returns true if any hash differs.
     async fn compare(&self, mine: &HashKv, others: &[(NodeId, HashKv)]) -> bool {
         let me = (self.shared.identity.me.0, mine.hash);
         let all: Vec<(u64, u32)> = std::iter::once(me).chain(others.iter().map(|(id, hash)| (id.0, hash.hash))).collect();
@@ -175,7 +175,7 @@ impl CorruptionCheck<'_> {
             return false;
         }
         for (id, hash) in &all {
-            error!(member = %NodeId(*id), hash, revision = mine.hash_revision, compacted = mine.compact_revision, "members differ");
+            error!(member = %NodeId(*id), hash, revision = mine.hash_revision, compacted = mine.compact_revision, "KV hash mismatch between members");
         }
         self.raise(&accused).await;
         true
@@ -190,13 +190,13 @@ impl CorruptionCheck<'_> {
             }
             let request = AlarmRequest { action: AlarmAction::Activate, member, alarm: AlarmKind::Corrupt };
             if let Err(why) = self.handle.ask(Operation::Write(Command::Alarm(request))).await {
-                warn!(?why, "could not raise the alarm CORRUPT");
+                warn!(?why, "failed to raise the CORRUPT alarm");
             }
         }
     }
 }
 
-/// Who holds something else than a majority of all members does; member 0 if there is no such majority. Nobody if all are equal.
+/// Returns the members whose hash differs from the cluster majority's, or member 0 if the hashes differ and there is no majority.
 fn accused(hashes: &[(u64, u32)], members: usize) -> Vec<u64> {
     if hashes.iter().all(|(_, hash)| *hash == hashes[0].1) {
         return Vec::new();
@@ -208,20 +208,20 @@ fn accused(hashes: &[(u64, u32)], members: usize) -> Vec<u64> {
     }
 }
 
-/// Those of the answers that say something about the same history.
+/// Keeps the responses that have the same compact revision as `local`.
 fn comparable(mine: &HashKv, answers: Vec<PeerHash>) -> Vec<(NodeId, HashKv)> {
     let mut comparable = Vec::new();
     for PeerHash { member, hash } in answers {
         match hash {
             Ok(hash) if hash.compact_revision == mine.compact_revision => comparable.push((member, hash)),
-            Ok(hash) => debug!(%member, compacted = hash.compact_revision, "cannot compare: it was compacted elsewhere"),
-            Err(why) => debug!(%member, %why, "cannot compare: it gives no checksum"),
+            Ok(hash) => debug!(%member, compacted = hash.compact_revision, "skipping hash comparison: the peer has a different compact revision"),
+            Err(why) => debug!(%member, %why, "skipping hash comparison: the peer returned no hash"),
         }
     }
     comparable
 }
 
-/// Asks all other members at once.
+/// Requests hashes from all peers concurrently.
 async fn ask(shared: &Arc<TransportState>, members: &[Member], revision: i64, patience: Duration) -> Vec<PeerHash> {
     let mut asked = JoinSet::new();
     for member in members.iter().filter(|member| member.id != shared.identity.me.0) {
@@ -237,8 +237,8 @@ async fn ask(shared: &Arc<TransportState>, members: &[Member], revision: i64, pa
     answers
 }
 
-/// The startup check: compares this member's history with that of every peer that answers, before any request is served. A peer
-/// that does not answer, or that was compacted at another revision, is ignored.
+/// Compares this member's history with its peers' before any request is served. Ignores peers that do not respond or that have a
+/// different compact revision.
 pub(crate) async fn check_at_start<V: ValueStore>(
     machine: &Keyspace<V>,
     members: &[Member],
@@ -246,7 +246,7 @@ pub(crate) async fn check_at_start<V: ValueStore>(
     patience: Duration,
 ) -> Result<(), StartError> {
     let Ok(Answer::HashKv(mine)) = machine.read(Query::HashKv { revision: 0 }) else { return Ok(()) };
-    info!(revision = mine.revision, hash = mine.hash, "comparing the history here with that of the other members");
+    info!(revision = mine.revision, hash = mine.hash, "starting initial corruption check");
     let answers = ask(shared, members, mine.revision, patience).await;
     let different: Vec<String> = comparable(&mine, answers)
         .into_iter()
@@ -277,9 +277,9 @@ mod tests {
     fn a_majority_says_who_is_wrong() {
         assert!(accused(&[(1, 7), (2, 7), (3, 7)], 3).is_empty());
         assert_eq!(accused(&[(1, 7), (2, 7), (3, 8)], 3), [3]);
-        assert_eq!(accused(&[(1, 8), (2, 7), (3, 7)], 3), [1], "the leader, too");
+        assert_eq!(accused(&[(1, 8), (2, 7), (3, 7)], 3), [1], "the leader can be the corrupt member");
         assert_eq!(accused(&[(1, 6), (2, 7), (3, 8)], 3), [0]);
-        assert_eq!(accused(&[(1, 7), (2, 8)], 3), [0], "the third was not heard");
+        assert_eq!(accused(&[(1, 7), (2, 8)], 3), [0], "no majority without the third member");
         assert_eq!(accused(&[(1, 7), (2, 7), (3, 7), (4, 8), (5, 9)], 5), [4, 5]);
         assert!(accused(&[(1, 7)], 3).is_empty());
     }

@@ -1,12 +1,12 @@
-//! Lease renewals and time-to-live queries. Only the leader can answer them, so they go to the leader, which may be this member.
+//! Routes lease renewals and time-to-live queries to the leader, the only member that can serve them.
 //!
 //! ```text
-//!   client ──▶ LeaseService ──▶ LeaseQueryForwarder ──▶ this member leads:    a linearizable read ──▶ the machine's clocks
-//!                                                  └──▶ another member does:  POST /leases, /leases/internal (peer/lease)
-//!   peer ────▶ peer_port/lease ────▶ LeaseQueryForwarder::ask_here
+//!   client ──▶ LeaseService ──▶ LeaseQueryForwarder ──▶ on the leader:  linearizable read ──▶ the keyspace's lease timers
+//!                                                  └──▶ on a follower:  POST /leases, /leases/internal (peer/lease)
+//!   peer ────▶ peer_port/lease ────▶ LeaseQueryForwarder::query_local
 //! ```
 //!
-//! Nothing of this goes through the log, but for one entry if a lease that was long silent is renewed: see [`Renewal::Renewed`].
+//! These requests bypass the log, except for one entry when a checkpointed lease is renewed; see [`Renewal::Renewed`].
 
 use crate::peer::Transport;
 use crate::peer::lease::{self, LeaderReply, LeaseQuery};
@@ -19,12 +19,12 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How long to wait before the same is asked again, as in etcd.
+/// Delay between retries, as in etcd.
 const AGAIN: Duration = Duration::from_millis(50);
-/// The same for a lease that has run out. It may take seconds until it is gone, and nobody else shall wait for that.
+/// Retry delay for an expired lease. Revocation can take seconds, and the retries must not hold up other requests.
 const AGAIN_EXPIRED: Duration = Duration::from_millis(250);
-/// So many questions to the leader are on their way at a time: thousands of clients renew through one member, and the leader may be
-/// far. Each takes a connection of its own.
+/// Maximum number of in-flight requests to the leader, each on its own connection. Thousands of clients may renew through one
+/// member over a high-latency link.
 const FORWARDED_MAX: usize = 64;
 
 /// Sends lease queries to the leader.
@@ -37,21 +37,19 @@ pub(crate) struct LeaseQueryForwarder {
     forwarding: Arc<Semaphore>,
 }
 
-/// The reason why this member cannot answer a lease query.
+/// An error from serving a lease query locally.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LocalLeaseQueryError {
-    /// It does not lead, or does not any more.
     NotLeader,
-    /// The replica refused, or is gone.
+    /// The replica rejected the request or has stopped.
     NoAnswer(NoAnswer),
 }
 
-/// The reason why no member answered a lease query.
+/// An error from a lease query, after all retries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LeaseQueryError {
-    /// Nobody led.
     NoLeader,
-    /// The leader did not answer in time.
+    /// The leader did not respond in time.
     TimedOut,
     /// This member is stopping.
     Stopped,
@@ -67,7 +65,7 @@ impl LeaseQueryForwarder {
         LeaseQueryForwarder { handle, board, transport, patience, forwarding: Arc::new(Semaphore::new(FORWARDED_MAX)) }
     }
 
-    /// Asks the leader, and retries until it gets an answer or times out. Switches to a new leader at once.
+    /// Queries the leader, retrying until the timeout. Switches to a new leader immediately.
     pub(crate) async fn ask(&self, question: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
         let deadline = Instant::now() + self.patience;
         let mut leadership = self.board.leadership();
@@ -81,7 +79,7 @@ impl LeaseQueryForwarder {
                 _ = led_by_another(&mut leadership, leader) => continue,
             };
             match answered {
-                // As in etcd, a client that is too late gets its answer only after the lease is revoked.
+                // As in etcd, a late renewal gets its response only after the lease is revoked.
                 Ok(LeaderReply::Expired) => sleep(AGAIN_EXPIRED).await,
                 Ok(word) => return Ok(word),
                 Err(LocalLeaseQueryError::NoAnswer(NoAnswer::Stopped)) => return Err(LeaseQueryError::Stopped),
@@ -93,7 +91,7 @@ impl LeaseQueryForwarder {
         }
     }
 
-    /// Asks this member, if it leads.
+    /// Serves the query locally. Fails unless this member is the leader.
     pub(crate) async fn ask_here(&self, question: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
         match question {
             LeaseQuery::Renew { id } => self.renew(id).await,
@@ -106,7 +104,7 @@ impl LeaseQueryForwarder {
             return self.ask_here(question).await;
         }
         let peer = self.transport.peer(leader).ok_or(LocalLeaseQueryError::NotLeader)?;
-        let _turn = self.forwarding.acquire().await.expect("never closed");
+        let _turn = self.forwarding.acquire().await.expect("the semaphore is never closed");
         for url in peer.urls.all() {
             if let Some(word) = lease::ask(&self.transport.shared, leader, &url, question).await {
                 return Ok(word);
@@ -125,7 +123,8 @@ impl LeaseQueryForwarder {
             Renewal::Renewed { ttl, checkpointed: false } => Ok(LeaderReply::Renewed(ttl)),
             Renewal::Renewed { ttl, checkpointed: true } => {
                 let clear = Command::LeaseCheckpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }]);
-                // If it was applied in another term, another leader's clock may run already, and not from now on.
+                // If the entry was applied in another term, the new leader may already have started its timer without this
+                // renewal.
                 match self.handle.outcome(Operation::Write(clear)).await.map_err(LocalLeaseQueryError::NoAnswer)? {
                     RequestOutcome::Applied(applied, _) if applied.epoch == position.epoch => Ok(LeaderReply::Renewed(ttl)),
                     RequestOutcome::Refused(refusal) => Err(LocalLeaseQueryError::NoAnswer(NoAnswer::Refused(refusal))),
@@ -145,7 +144,7 @@ impl LeaseQueryForwarder {
         }
     }
 
-    /// Asks the machine here, once it is certain that this member still leads.
+    /// Reads the local state machine after confirming leadership.
     async fn read(&self, query: Query) -> Result<(Position, AnswerOrError), LocalLeaseQueryError> {
         if self.board.status().leader != Some(self.me()) {
             return Err(LocalLeaseQueryError::NotLeader);

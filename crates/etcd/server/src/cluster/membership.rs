@@ -1,7 +1,7 @@
-//! Membership changes that operators request. They are validated as in etcd, then proposed to the log.
+//! Membership changes requested by operators. They are validated as in etcd, then proposed to the log.
 //!
-//! One thing differs. A member that is added as a voter starts as a learner, and is promoted automatically once it has caught up
-//! ([`super::promotion`]). So a member that never starts takes no quorum away, least of all from a cluster of one.
+//! Unlike in etcd, a new voter starts as a learner and is promoted automatically once it has caught up ([`super::promotion`]). A
+//! member that never starts therefore cannot cause quorum loss, even in a single-member cluster.
 
 use crate::peer::Transport;
 use crate::peer::http::{empty, request, whole};
@@ -21,21 +21,21 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 
-/// A member counts as healthy once a link to it has stood for so long (etcd's HealthInterval).
+/// Minimum time that a peer must be connected to count as healthy (etcd's HealthInterval).
 const HEALTHY: Duration = Duration::from_secs(5);
-/// A learner is in sync once it has this share of the leader's log (etcd's readyPercentThreshold).
+/// Percentage of the leader's log that a learner needs to count as in sync (etcd's readyPercentThreshold).
 const READY_PERCENT: u64 = 90;
 /// Interval between attempts at a membership change.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The reason why a membership change was refused.
+/// The reason why a membership change failed.
 #[derive(Debug)]
 pub(crate) enum MembershipRefusal {
-    /// For a reason that etcd's clients know.
+    /// A standard etcd error.
     Known(KnownError),
-    /// The log's order made it no change.
+    /// The change was invalid by the time its entry was applied.
     Invalid(KeyspaceError),
-    /// Nobody knows whether they do.
+    /// The outcome is unknown.
     NoAnswer(NoAnswer),
 }
 
@@ -51,24 +51,23 @@ pub(crate) struct MembershipChangeHandle {
     pub(crate) handle: ReplicaHandle,
     pub(crate) board: StatusBoard,
     pub(crate) transport: Arc<Transport>,
-    /// Refuse what would lose the quorum (`--strict-reconfig-check`).
+    /// Whether to reject changes that would cause quorum loss (`--strict-reconfig-check`).
     pub(crate) strict: bool,
-    /// How long a request may take.
     pub(crate) patience: Duration,
 }
 
 impl MembershipChangeHandle {
-    /// Adds a member that does not run yet. Its id, and all members after that.
+    /// Adds an unstarted member. Returns its ID and the new membership.
     pub(crate) async fn add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersAnswer), MembershipRefusal> {
         self.one_at_a_time(|| self.try_add(peer_urls, is_learner)).await
     }
 
-    /// Removes a member for good.
+    /// Removes a member permanently.
     pub(crate) async fn remove(&self, id: u64) -> Result<MembersAnswer, MembershipRefusal> {
         self.one_at_a_time(|| self.try_remove(id)).await
     }
 
-    /// Tries again while another change is under way: what was right before it may be wrong after it.
+    /// Retries while another change is in flight. Each attempt validates again, because the other change may invalidate this one.
     async fn one_at_a_time<T, F: Future<Output = Result<T, MembershipRefusal>>>(
         &self,
         attempt: impl Fn() -> F,
@@ -87,11 +86,11 @@ impl MembershipChangeHandle {
     async fn try_add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersAnswer), MembershipRefusal> {
         let peer_urls = urls(peer_urls)?;
         let members = self.members().await?;
-        // Two learners at a time are one too many for all members, Go's included.
+        // All members, including Go members, allow only one learner at a time.
         if members.iter().any(|member| member.becomes_voter) {
             return Err(KnownError::TooManyLearners.into());
         }
-        // Beside one that stays a learner, a new voter counts from the beginning, as in etcd.
+        // If the cluster already has a learner, a new voter counts toward the quorum immediately, as in etcd.
         let crowded = members.iter().any(|member| member.is_learner);
         if !is_learner {
             self.check_addition(&members, crowded)?;
@@ -112,15 +111,15 @@ impl MembershipChangeHandle {
         self.change(MemberChange::Remove { id }).await
     }
 
-    /// Gives a member other peer URLs.
+    /// Updates a member's peer URLs.
     pub(crate) async fn update(&self, id: u64, peer_urls: &[String]) -> Result<MembersAnswer, MembershipRefusal> {
         let peer_urls = urls(peer_urls)?;
-        // Go members before 3.5.31 take what the entry says for what the member is.
+        // Go members before 3.5.31 overwrite the learner flag with the one in the entry.
         let is_learner = self.members().await?.iter().any(|member| member.id == id && member.is_learner);
         self.change(MemberChange::Update { id, peer_urls, is_learner }).await
     }
 
-    /// Makes a voter of a learner that has caught up, which the leader alone knows.
+    /// Promotes a learner that has caught up. Followers forward the request, because only the leader tracks progress.
     pub(crate) async fn promote(&self, id: u64) -> Result<MembersAnswer, MembershipRefusal> {
         let until = Instant::now() + self.patience;
         let mut leadership = self.board.leadership();
@@ -168,7 +167,7 @@ impl MembershipChangeHandle {
         self.change(MemberChange::Promote { id }).await
     }
 
-    /// Asks another member that leads, of either kind. `None`: it does not lead, or does not answer.
+    /// Forwards a promotion to a Quorate or Go leader. `Err(None)` means that the peer is not the leader or did not respond.
     pub(crate) async fn promote_at(&self, leader: NodeId, id: u64) -> Result<(), Option<KnownError>> {
         let peer = self.transport.peer(leader).ok_or(None)?;
         for url in peer.urls.all() {
@@ -188,7 +187,8 @@ impl MembershipChangeHandle {
         Err(None)
     }
 
-    /// etcd's mayAddMember. Who is a learner first endangers no quorum, so that only one that is counted at once is judged by the links.
+    /// etcd's mayAddMember. A member that starts as a learner cannot endanger the quorum, so the connectivity check counts the
+    /// new member only if it votes immediately.
     fn check_addition(&self, members: &[Member], counted_at_once: bool) -> Result<(), KnownError> {
         let voting = voters(members).count();
         if counted_at_once && voting < 3 {
@@ -214,7 +214,7 @@ impl MembershipChangeHandle {
         if started(&left) < quorum(voters(&left).count()) {
             return Err(KnownError::MemberNotEnoughStarted);
         }
-        // Who is down is no part of the quorum that works.
+        // Removing a member that is down does not shrink the active quorum.
         let is_down = id != self.me().0 && !self.transport.connected().contains_key(&NodeId(id));
         if !is_down && self.healthy(members).saturating_sub(1) < quorum(voting.saturating_sub(1)) {
             return Err(KnownError::Unhealthy);
@@ -222,7 +222,7 @@ impl MembershipChangeHandle {
         Ok(())
     }
 
-    /// How many voters have been connected for long enough, this one included.
+    /// Counts the voters that have been connected for `HEALTH_INTERVAL`, including this member.
     fn healthy(&self, members: &[Member]) -> usize {
         let connected = self.transport.connected();
         let lasting = |member: &&Member| {
@@ -232,11 +232,11 @@ impl MembershipChangeHandle {
     }
 
     async fn change(&self, change: MemberChange) -> Result<MembersAnswer, MembershipRefusal> {
-        // In the log, member 0 stands for no change at all, which nobody answers.
+        // A configuration entry for member 0 is a no-op and gets no response.
         if change.member() == 0 {
             return Err(KnownError::MemberNotFound.into());
         }
-        info!(?change, "changing the members");
+        info!(?change, "proposing a membership change");
         match self.handle.ask(Operation::Write(Command::Member(change))).await {
             Ok(Ok(Answer::Members(members))) => Ok(members),
             Ok(Err(error)) => Err(MembershipRefusal::Invalid(error)),
@@ -258,7 +258,7 @@ impl MembershipChangeHandle {
     }
 }
 
-/// The URLs, as they are compared and hashed.
+/// Validates and sorts peer URLs, giving the form in which they are compared and hashed.
 fn urls(urls: &[String]) -> Result<Vec<String>, KnownError> {
     let mut urls: Vec<Url> =
         urls.iter().map(|url| Url::parse(url)).collect::<Result<_, _>>().map_err(|_| KnownError::MemberBadUrls)?;

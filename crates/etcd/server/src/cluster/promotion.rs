@@ -43,7 +43,7 @@ pub(crate) async fn keep_promoting(membership: MembershipChangeHandle, journal: 
 
 async fn try_promote(membership: &MembershipChangeHandle, member: &Member, catch_up: &mut CatchUp, now: Instant) {
     if member.name.is_empty() {
-        // It has not announced itself.
+        // The member has not published its attributes yet.
         return;
     }
     let (id, transport) = (NodeId(member.id), &membership.transport);
@@ -60,8 +60,8 @@ async fn try_promote(membership: &MembershipChangeHandle, member: &Member, catch
     };
     if catch_up.on_progress(now, progress.matched, progress.last) {
         match membership.promote_here(member.id, |_| true).await {
-            Ok(_) => info!(member = member.name, "has caught up, and is a voter from now on"),
-            Err(why) => warn!(member = member.name, ?why, "could not promote a member that has caught up"),
+            Ok(_) => info!(member = member.name, "promoted a caught-up learner to voter"),
+            Err(why) => warn!(member = member.name, ?why, "failed to promote a caught-up learner"),
         }
         catch_up.interrupt();
     }

@@ -20,17 +20,17 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// The longest election timeout, in milliseconds.
+/// Maximum election timeout, in milliseconds.
 const ELECTION_MS_MAX: u64 = 50_000;
 /// The default and the minimum interval between progress notifications to idle watches (etcd's v3rpc/watch.go).
 const WATCH_PROGRESS: Duration = Duration::from_secs(10 * 60);
 const WATCH_PROGRESS_MIN: Duration = Duration::from_millis(100);
-/// How long, and how often, a name is looked up by which this member is to be known (etcd's pkg/netutil). Kubernetes tells a pod's name to
-/// others only once it runs.
+/// Timeout for resolving this member's advertised host name (etcd's pkg/netutil). Kubernetes publishes a pod's DNS name only once
+/// the pod is running.
 const LOOKUP_PATIENCE: Duration = Duration::from_secs(30);
 const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
 
-/// The server's configuration, or the first rule that is broken. What the operator should know besides is added to `warnings`.
+/// Builds the configuration, or returns the first validation error. Appends non-fatal problems to `warnings`.
 pub(super) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<Config, ConfigFault> {
     check_listeners(given)?;
     check_advertised(given)?;
@@ -40,13 +40,13 @@ pub(super) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<C
     }
     if given.words("log-outputs").len() > 1 && given.words("log-outputs").iter().any(|output| output == "default") {
         return rule(
-            "multi logoutput for \"default\" is not supported yet: give \"stderr\" instead of \"default\" in --log-outputs",
+            "multi logoutput for \"default\" is not supported yet: use \"stderr\" instead of \"default\" in --log-outputs",
         );
     }
 
     let name = given.text("name").to_owned();
     if name == "default" {
-        warnings.push("this member is called \"default\", like any other without --name; give each its own".to_owned());
+        warnings.push("this member uses the name \"default\"; set a unique --name on each member".to_owned());
     }
     let advertise_peer = advertised(given, "initial-advertise-peer-urls", "listen-peer-urls", warnings);
     let advertise_client = advertised(given, "advertise-client-urls", "listen-client-urls", warnings);
@@ -130,7 +130,7 @@ pub(super) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<C
     })
 }
 
-/// How much history is kept: a bare number is of hours or of revisions, as the mode says; none of it means that all is.
+/// Parses the retention. A bare number means hours or revisions, depending on the mode. Zero or empty disables auto-compaction.
 fn retention(given: &FlagValues) -> Result<Option<Retention>, ConfigFault> {
     let text = given.text("auto-compaction-retention");
     let revisions = given.text("auto-compaction-mode") == "revision";
@@ -144,7 +144,7 @@ fn retention(given: &FlagValues) -> Result<Option<Retention>, ConfigFault> {
         _ if revisions => return rule(format!("--auto-compaction-retention={text} must be a number of revisions, such as 1000")),
         _ => {
             return rule(format!(
-                "--auto-compaction-retention={text} must be a number of hours or a span of time, such as 1 or 30m"
+                "--auto-compaction-retention={text} must be a number of hours or a duration, such as 1 or 30m"
             ));
         }
     };
@@ -152,7 +152,7 @@ fn retention(given: &FlagValues) -> Result<Option<Retention>, ConfigFault> {
     Ok(Some(retention).filter(|_| !nothing))
 }
 
-/// Listeners bind addresses, not names.
+/// Listen URLs must use IP addresses rather than host names.
 fn check_listeners(given: &FlagValues) -> Result<(), ConfigFault> {
     for flag in ["listen-peer-urls", "listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"] {
         let urls = given.urls(flag);
@@ -165,7 +165,7 @@ fn check_listeners(given: &FlagValues) -> Result<(), ConfigFault> {
             }
         }
         if urls.is_empty() && matches!(flag, "listen-peer-urls" | "listen-client-urls") {
-            return rule(format!("--{flag} must name at least one URL, such as {}", flags::find(flag).map_or("", |f| f.default)));
+            return rule(format!("--{flag} requires at least one URL, such as {}", flags::find(flag).map_or("", |f| f.default)));
         }
     }
     Ok(())
@@ -180,15 +180,15 @@ fn check_advertised(given: &FlagValues) -> Result<(), ConfigFault> {
                 return rule(format!("--{flag} \"{url}\" must be \"host:port\" (unexpected empty host ({url}))"));
             }
         }
-        // Go's members start without a word for clients, too.
+        // Like Go etcd, allow an empty list of advertised client URLs.
         if urls.is_empty() && flag == "initial-advertise-peer-urls" {
-            return rule(format!("--{flag} must name at least one URL, such as {}", flags::find(flag).map_or("", |f| f.default)));
+            return rule(format!("--{flag} requires at least one URL, such as {}", flags::find(flag).map_or("", |f| f.default)));
         }
     }
     Ok(())
 }
 
-/// Both are empty for a Unix socket.
+/// Returns `("", 0)` for a Unix socket.
 fn host_port(url: &Url) -> (&str, u16) {
     match url.address() {
         Address::Tcp { host, port } => (host, *port),
@@ -218,14 +218,14 @@ fn check_timing(given: &FlagValues) -> Result<(), ConfigFault> {
 /// The advertised URLs. If the flag has its default and the member listens on 0.0.0.0, it advertises this machine's address.
 fn advertised(given: &FlagValues, flag: &'static str, listen: &str, warnings: &mut Vec<String>) -> Vec<Url> {
     let urls = given.urls(flag);
-    let by_default = ParsedFlagValue::Urls(urls.clone()) == flags::find(flag).expect("a flag of the table").default_value();
+    let by_default = ParsedFlagValue::Urls(urls.clone()) == flags::find(flag).expect("the flag is in the table").default_value();
     let listens = given.urls(listen);
     let Some(listen) = listens.first().filter(|url| by_default && host_port(url).0 == "0.0.0.0") else { return urls };
     let Some(own) = own_address().and_then(|ip| Url::parse(&format!("{}://{ip}:{}", scheme(listen), host_port(listen).1)).ok())
     else {
         return urls;
     };
-    warnings.push(format!("--{flag} was not given; other machines are told {own}"));
+    warnings.push(format!("--{flag} is not set; advertising {own}"));
     vec![own]
 }
 
@@ -233,14 +233,14 @@ fn scheme(url: &Url) -> &'static str {
     if url.is_secure() { "https" } else { "http" }
 }
 
-/// The address from which this machine would speak to others. Nothing is sent.
+/// Returns the source address of the default route, without sending a packet.
 fn own_address() -> Option<IpAddr> {
     let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
-    socket.connect("192.0.2.1:9").ok()?; // an address for documentation (RFC 5737); UDP's connect only asks the routing table
+    socket.connect("192.0.2.1:9").ok()?; // documentation address (RFC 5737); a UDP connect only looks up the route
     socket.local_addr().ok().map(|address| address.ip()).filter(|ip| !ip.is_unspecified())
 }
 
-/// `name=url,name=url,…`; a name may come several times.
+/// Parses `name=url,name=url,…`. A name may be repeated.
 fn initial_cluster(given: &FlagValues, name: &str, advertised: &[Url]) -> Result<Vec<MemberSpec>, ConfigFault> {
     if !given.is_given("initial-cluster") && name != "default" {
         return Ok(vec![MemberSpec { name: name.to_owned(), peer_urls: advertised.to_vec() }]);
@@ -253,17 +253,18 @@ fn initial_cluster(given: &FlagValues, name: &str, advertised: &[Url]) -> Result
     let mut urls = cluster.iter().flat_map(|member| &member.peer_urls);
     match urls.find(|url| matches!(url.address(), Address::Unix(path) if path.contains('/'))) {
         Some(url) if cluster.iter().any(|member| member.name != cluster[0].name) => rule(format!(
-            "--initial-cluster: members find each other only at Unix sockets in the folder in which they are started, such as unix://m1:2380, and \
-             not at {url}"
+            "--initial-cluster: unsupported peer URL {url}: Unix peer sockets must be in the members' working directory, \
+             such as unix://m1:2380"
         )),
         _ => Ok(cluster),
     }
 }
 
-/// What a member that founds or joins a cluster must agree on with the others. One that has data has long agreed.
+/// Checks that `--initial-cluster` matches this member's name and URLs. Applies only to a member without data, which bootstraps
+/// or joins.
 fn check_founders(name: &str, advertised: &[Url], cluster: &[MemberSpec]) -> Result<(), ConfigFault> {
     if cluster.is_empty() {
-        return rule("initial cluster unset and no discovery URL found: give --initial-cluster name=http://host:port,…");
+        return rule("initial cluster unset and no discovery URL found: set --initial-cluster name=http://host:port,…");
     }
     let Some(MemberSpec { peer_urls: own, .. }) = cluster.iter().find(|member| member.name == name) else {
         let names = cluster.iter().map(|member| format!("{:?}", member.name)).collect::<Vec<_>>().join(", ");
@@ -282,12 +283,12 @@ fn check_founders(name: &str, advertised: &[Url], cluster: &[MemberSpec]) -> Res
                 show(advertised)
             );
             return Err(match unknown {
-                Some(host) => ConfigFault::Unknown(format!("{differ}, and {host} cannot be looked up")),
+                Some(host) => ConfigFault::Unknown(format!("{differ}, and {host} cannot be resolved")),
                 None => ConfigFault::Rule(differ),
             });
         }
         if let Some(host) = unknown.filter(|_| !std::mem::replace(&mut is_told, true)) {
-            eprintln!("quorate: {host} cannot be looked up yet; trying for {} s", LOOKUP_PATIENCE.as_secs());
+            eprintln!("quorate: cannot resolve {host} yet; retrying for up to {} s", LOOKUP_PATIENCE.as_secs());
         }
         std::thread::sleep(LOOKUP_PAUSE);
     }

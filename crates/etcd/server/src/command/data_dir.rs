@@ -5,7 +5,8 @@ use etcd_migrate::data_dir::{FolderContents, contents, inspect_data_dir};
 use etcd_storage::layout::Contents;
 use std::path::Path;
 
-/// Refuses to start a member on another system's data: it would begin as a stranger under an old name. What a Go member left is taken over.
+/// Rejects a directory with another system's data, where the member would start empty under an existing name. Go etcd data is
+/// accepted, because it is imported.
 pub(super) fn check(folder: &Path) -> Result<(), ConfigFault> {
     // A WAL directory would count as an incomplete data directory.
     if !etcd_storage::is_log_folder(folder)
@@ -16,11 +17,12 @@ pub(super) fn check(folder: &Path) -> Result<(), ConfigFault> {
     match contents(folder) {
         FolderContents::Nothing | FolderContents::Others(_) | FolderContents::Ours => Ok(()),
         FolderContents::Foreign(what) => Err(ConfigFault::Rule(format!(
-            "the data folder {} holds {what}; give an empty one, or a Quorate member's own, as --data-dir",
+            "cannot use data directory {}: found {what}; set --data-dir to an empty directory or to a Quorate member's data \
+             directory",
             folder.display()
         ))),
         FolderContents::Unreadable(why) => {
-            Err(ConfigFault::Rule(format!("the data folder {} cannot be read: {why}", folder.display())))
+            Err(ConfigFault::Rule(format!("cannot read data directory {}: {why}", folder.display())))
         }
     }
 }

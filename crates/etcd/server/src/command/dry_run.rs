@@ -14,13 +14,13 @@ use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
 use tls::{Acceptor, HandshakeThread, Settings};
 
-/// Looks at flags and variables, and at the data folder that they name.
+/// Validates the flags, environment variables and data directory without starting a member.
 pub fn dry_run(arguments: &[String], environment: Vec<(String, String)>) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
     let refusal = |fault: ConfigFault| StartupRefusal { why: fault.to_string(), code: fault.exit_code() };
     match sources::read(arguments, environment.into_iter()).map_err(refusal)? {
         CommandLine::Member(given) => of_member(given).map_err(refusal),
         CommandLine::Help | CommandLine::Version => {
-            Err(StartupRefusal { why: "the flags ask for help or for the version, not for a member".to_owned(), code: 2 })
+            Err(StartupRefusal { why: "--help and --version do not start a member, so there is no configuration to check".to_owned(), code: 2 })
         }
     }
 }
@@ -35,7 +35,7 @@ fn of_member(mut given: FlagValues) -> Result<ConfigFactsAndWarnings, ConfigFaul
     ] {
         if settings.own.is_none() && !is_auto && listens.iter().any(Url::is_secure) {
             return Err(ConfigFault::Rule(format!(
-                "TLS for {whose}: an address begins with https://, and no certificate is given"
+                "TLS for {whose}: a listen URL uses https://, but no certificate is configured"
             )));
         }
         check_certificates(settings).map_err(|why| ConfigFault::Rule(format!("TLS for {whose}: {why}")))?;
@@ -50,7 +50,7 @@ fn of_member(mut given: FlagValues) -> Result<ConfigFactsAndWarnings, ConfigFaul
     }
     if let Some(other) = last_name(&config.data_dir).filter(|name| *name != config.name) {
         let (folder, name) = (config.data_dir.display(), &config.name);
-        warnings.push(format!("{folder} is that of the member {other}, and this one is called {name}: is it the right folder?"));
+        warnings.push(format!("{folder} belongs to member {other}, but --name is {name}; check --data-dir"));
     }
     warnings.extend(ports::warnings(listens(&config)));
     if is_first || config.force_new_cluster {
@@ -63,7 +63,7 @@ fn of_member(mut given: FlagValues) -> Result<ConfigFactsAndWarnings, ConfigFaul
         facts.push(("metrics", list(&config.listen_metrics_urls)));
     }
     let (heartbeat, election) = (config.heartbeat_interval.as_millis(), config.election_timeout.as_millis());
-    facts.push(("election", format!("after {election} ms without a leader, who is heard every {heartbeat} ms")));
+    facts.push(("election", format!("timeout {election} ms, heartbeat interval {heartbeat} ms")));
     Ok(ConfigFactsAndWarnings { facts, warnings })
 }
 
@@ -79,7 +79,7 @@ fn last_name(folder: &Path) -> Option<String> {
     reliable.find_map(|record| record.source.member_name()).map(str::to_owned)
 }
 
-/// Where it will listen, as far as that has an address now.
+/// Returns the listen addresses that currently resolve.
 fn listens(config: &Config) -> Vec<SocketAddr> {
     let lists =
         [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_peer_urls, &config.listen_metrics_urls];
@@ -95,13 +95,13 @@ fn data(config: &Config, is_first: bool) -> String {
     let folder = config.data_dir.display();
     let contents = Contents::of(&config.data_dir).ok();
     if contents == Some(Contents::GoEtcd) {
-        format!("{folder}: a Go etcd member's, which Quorate takes over and goes on as")
+        format!("{folder}: Go etcd member data, which will be imported")
     } else if matches!(contents, Some(Contents::Legacy | Contents::Migrating)) {
-        format!("{folder}: a member's, in an earlier format; the next start moves the data into {folder}/member")
+        format!("{folder}: existing member data in an earlier format; the next start moves the data into {folder}/member")
     } else if is_first {
-        format!("{folder}: nothing yet")
+        format!("{folder}: no data yet")
     } else {
-        format!("{folder}: a member's, which goes on; what --initial-cluster and the like say counts no more")
+        format!("{folder}: existing member data; --initial-cluster and the other bootstrap flags are ignored")
     }
 }
 
@@ -109,18 +109,19 @@ fn cluster(config: &Config) -> String {
     let names: Vec<&str> = config.initial_cluster.iter().map(|member| member.name.as_str()).collect();
     let names = names.join(", ");
     match config.initial_cluster_state {
-        _ if config.force_new_cluster => "a new one of this member alone, with its data, unless a quorum is running or the previous start had --force-new-cluster, too".to_owned(),
-        ClusterState::Existing => format!("joins that of {names}, which has to know it (member add)"),
-        ClusterState::New => format!("a new one of {names}, called {}", config.initial_cluster_token),
+        _ if config.force_new_cluster => "removes all other members and keeps this member's data, unless a quorum is running or the previous start also \
+             had --force-new-cluster".to_owned(),
+        ClusterState::Existing => format!("joins the existing cluster of {names}; requires a prior `member add`"),
+        ClusterState::New => format!("bootstraps a new cluster of {names} with token {}", config.initial_cluster_token),
     }
 }
 
 fn list(urls: &[Url]) -> String {
     let urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
-    if urls.is_empty() { "nowhere".to_owned() } else { urls.join(", ") }
+    if urls.is_empty() { "none".to_owned() } else { urls.join(", ") }
 }
 
-/// Reads certificates and keys as a start would.
+/// Loads the certificates and keys as startup would.
 fn check_certificates(settings: &Settings) -> Result<(), String> {
     if settings.own.is_none() {
         return Ok(());
@@ -140,7 +141,7 @@ mod tests {
 
     #[test]
     fn says_what_becomes_of_an_empty_folder_and_of_a_full_one() {
-        let root = tempfile::tempdir().expect("the temporary folder can be written");
+        let root = tempfile::tempdir().expect("create temp dir");
         let look = |folder: &Path, more: &[&str]| {
             let flags = ["--name=m1", "--initial-advertise-peer-urls=http://127.0.0.1:2380"].map(str::to_owned);
             let flags = flags.into_iter().chain(["--initial-cluster=m1=http://127.0.0.1:2380".to_owned()]);
@@ -148,17 +149,17 @@ mod tests {
             dry_run(&flags.collect::<Vec<_>>(), Vec::new())
         };
         let empty = look(&root.path().join("m1"), &[]).unwrap_or_else(|refusal| panic!("{}", refusal.why));
-        assert_eq!(fact(&empty, "cluster"), "a new one of m1, called etcd-cluster");
-        assert!(!root.path().join("m1").exists(), "nothing is written");
-        let joins = look(&root.path().join("m1"), &["--initial-cluster-state=existing"]).ok().expect("it would start");
-        assert!(fact(&joins, "cluster").starts_with("joins that of m1"));
-        std::fs::create_dir_all(root.path().join("m2/member")).expect("the temporary folder can be written");
+        assert_eq!(fact(&empty, "cluster"), "bootstraps a new cluster of m1 with token etcd-cluster");
+        assert!(!root.path().join("m1").exists(), "a dry run must not write");
+        let joins = look(&root.path().join("m1"), &["--initial-cluster-state=existing"]).ok().expect("valid configuration");
+        assert!(fact(&joins, "cluster").starts_with("joins the existing cluster of m1"));
+        std::fs::create_dir_all(root.path().join("m2/member")).expect("create directory");
         std::fs::write(root.path().join("m2/member/quorate"), "").unwrap();
-        let full = look(&root.path().join("m2"), &[]).ok().expect("it would start");
-        assert!(fact(&full, "data").contains("goes on") && fact(&full, "cluster").is_empty());
-        std::fs::create_dir_all(root.path().join("m3/version-2")).expect("the temporary folder can be written");
-        let refusal = look(&root.path().join("m3"), &[]).err().expect("it would not start");
-        assert!(refusal.why.contains("a ZooKeeper's data"), "{}", refusal.why);
+        let full = look(&root.path().join("m2"), &[]).ok().expect("valid configuration");
+        assert!(fact(&full, "data").contains("existing member data;") && fact(&full, "cluster").is_empty());
+        std::fs::create_dir_all(root.path().join("m3/version-2")).expect("create directory");
+        let refusal = look(&root.path().join("m3"), &[]).err().expect("foreign data is rejected");
+        assert!(refusal.why.contains("ZooKeeper data"), "{}", refusal.why);
         let refusal = look(&root.path().join("m1"), &["--cert-file=/absent.pem", "--key-file=/absent.key"]).err();
         assert!(refusal.is_some_and(|refusal| refusal.why.contains("/absent.")));
     }

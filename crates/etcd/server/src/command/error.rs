@@ -1,4 +1,4 @@
-//! Configuration errors. Every message names the key, the value and what would be right.
+//! Configuration errors. Every message names the key, the value and the expected form.
 
 use super::flags::Flag;
 use super::value::ExpectedValue;
@@ -16,7 +16,7 @@ pub(super) enum Source {
 }
 
 impl Source {
-    /// What the operator wrote: `--name`, `ETCD_NAME` or the file's key.
+    /// Returns the setting's name in this source: `--name`, `ETCD_NAME` or the YAML key.
     pub(super) fn name_of(self, flag: &Flag) -> String {
         match self {
             Source::Flag => format!("--{}", flag.name),
@@ -29,67 +29,52 @@ impl Source {
 /// A configuration error that keeps a member from starting.
 #[derive(Debug)]
 pub(super) enum ConfigFault {
-    /// A word where a flag should stand.
+    /// An unexpected positional argument.
     NotAFlag {
-        /// The word.
         word: String,
     },
-    /// A flag that no etcd knows.
     UnknownFlag {
-        /// As given.
         name: String,
-        /// What may have been meant.
+        /// The most similar known flag.
         nearest: Option<&'static str>,
     },
-    /// A flag at the end of the line, without its value.
+    /// The last flag lacks its value.
     NoValue {
-        /// Which.
         flag: &'static str,
     },
-    /// A value that is none.
     BadValue {
-        /// Of which flag.
         flag: &'static str,
-        /// As given.
         value: String,
-        /// Where it stood.
         source: Source,
-        /// What would be right.
         wanted: ExpectedValue,
     },
-    /// A flag that must not be ignored and is not built.
+    /// An unsupported flag that is unsafe to ignore.
     NotBuilt {
-        /// Which.
         flag: &'static str,
-        /// Where it stood.
         source: Source,
-        /// What would happen.
+        /// The consequence of ignoring the flag.
         why: &'static str,
     },
-    /// The file cannot be read.
+    /// The configuration file cannot be read or parsed.
     File {
-        /// Which.
         path: String,
-        /// Why.
         why: String,
     },
-    /// The file has a key that no etcd knows.
+    /// The configuration file has an unknown key.
     UnknownKey {
-        /// Which file.
         path: String,
-        /// The key.
         key: String,
-        /// What may have been meant.
+        /// The most similar known key.
         nearest: Option<&'static str>,
     },
-    /// A name that has no address yet, as a sentence.
+    /// A host name does not resolve yet. Holds the full message.
     Unknown(String),
-    /// Values that do not go together; the sentence is etcd's where etcd has one.
+    /// A validation error. Uses etcd's message where one exists.
     Rule(String),
 }
 
 impl ConfigFault {
-    /// As etcd's: 2 for what its flag parser refuses, 1 for everything else.
+    /// Matches etcd: 2 for flag parsing errors, 1 for everything else.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
             ConfigFault::UnknownFlag { .. }
@@ -103,7 +88,7 @@ impl ConfigFault {
 impl fmt::Display for ConfigFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let guess = |nearest: &Option<&str>, dashes: &str| match nearest {
-            Some(name) => format!("; is it meant to be {dashes}{name}?"),
+            Some(name) => format!("; did you mean {dashes}{name}?"),
             None => String::new(),
         };
         match self {
@@ -121,7 +106,7 @@ impl fmt::Display for ConfigFault {
                 write!(f, "invalid value {value:?} for {place}: expected {}", wanted.0)
             }
             ConfigFault::NotBuilt { flag, source, why } => {
-                write!(f, "{} is not built yet, and ignoring it could do harm: {why}", source.name_of(flag_of(flag)))
+                write!(f, "{} is not supported and cannot be safely ignored: {why}", source.name_of(flag_of(flag)))
             }
             ConfigFault::File { path, why } => write!(f, "cannot use the configuration file {path}: {why}"),
             ConfigFault::UnknownKey { path, key, nearest } => {
@@ -135,7 +120,7 @@ impl fmt::Display for ConfigFault {
 impl std::error::Error for ConfigFault {}
 
 fn flag_of(name: &str) -> &'static Flag {
-    super::flags::find(name).expect("faults name flags of the table")
+    super::flags::find(name).expect("the flag is in the table")
 }
 
 pub(super) fn rule<T>(sentence: impl Into<String>) -> Result<T, ConfigFault> {

@@ -1,4 +1,4 @@
-//! The YAML file: etcd's keys, which are the flags' names but for the sections of TLS and sockets.
+//! Parses etcd's YAML configuration file. Keys match the flag names, except in the TLS and socket sections.
 
 use super::error::{ConfigFault, Source};
 use super::flags::{self, Flag};
@@ -10,16 +10,16 @@ use saphyr_parser::Parser;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Of older samples, about the log. etcd passes over them, as over everything that it does not know.
+/// Logging keys from older sample files. etcd ignores them, like all unknown keys.
 const GONE: [&str; 3] = ["debug", "log-package-levels", "log-output"];
 
 type Values = BTreeMap<&'static str, (ParsedFlagValue, Source)>;
 
-/// Reads a file into values by flag.
+/// Reads a file into a map from flag name to value.
 pub(super) fn read(path: &str) -> Result<Values, ConfigFault> {
     let unusable = |why: String| ConfigFault::File { path: path.to_owned(), why };
     let bytes = text::read(Path::new(path)).map_err(|error| unusable(error.to_string()))?;
-    // What is no UTF-8 may stand in a comment, and nowhere else.
+    // Invalid UTF-8 is allowed only in comments.
     let text = String::from_utf8_lossy(&bytes);
     let documents = documents(&text).map_err(|error| unusable(error.to_string()))?;
     let mut reader = YamlConfigReader { path, values: Values::new() };
@@ -30,12 +30,12 @@ pub(super) fn read(path: &str) -> Result<Values, ConfigFault> {
                 reader.entry("", key, node)?;
             }
         }
-        Some(_) => return Err(unusable("it is not a list of `key: value`".to_owned())),
+        Some(_) => return Err(unusable("expected a mapping of `key: value` pairs".to_owned())),
     }
     Ok(reader.values)
 }
 
-/// A key that is there twice has its last value, as in etcd.
+/// For duplicate keys the last value wins, as in etcd.
 fn documents(text: &str) -> Result<Vec<Yaml<'_>>, ScanError> {
     let mut loader = YamlLoader::default();
     loader.allow_duplicate_keys(true);
@@ -62,12 +62,12 @@ impl YamlConfigReader<'_> {
             return Ok(());
         }
         if matches!(node, Yaml::Value(Scalar::Null)) && (is_section(&key) || find(&key).is_some()) {
-            // A key without a value leaves the default, as in etcd's own sample.
+            // A key without a value keeps the default, as in etcd's sample file.
             return Ok(());
         }
         let flag = find(&key).ok_or_else(|| ConfigFault::UnknownKey {
             path: self.path.to_owned(),
-            // Flags of TLS have sections here.
+            // TLS flags have nested keys in the file, so suggest those first.
             nearest: flags::find(&key)
                 .and_then(|flag| flag.key)
                 .or_else(|| nearest(&key, flags::all().filter_map(|flag| flag.key))),
@@ -86,19 +86,19 @@ impl YamlConfigReader<'_> {
             wanted,
         };
         let value = match (&text, flag.kind) {
-            (None, _) => return Err(bad(ExpectedValue("one value".to_owned()))),
+            (None, _) => return Err(bad(ExpectedValue("a single value".to_owned()))),
             (Some(text), _) if text.contains(char::REPLACEMENT_CHARACTER) => {
-                return Err(bad(ExpectedValue("text in UTF-8, which this file is not".to_owned())));
+                return Err(bad(ExpectedValue("valid UTF-8".to_owned())));
             }
-            // What etcd's library takes for truth (YAML 1.1).
+            // YAML 1.1 booleans, which etcd's parser accepts.
             (Some(text), FlagKind::Bool) if is_one_of(text, &["yes", "on", "y"]) => Ok(ParsedFlagValue::Bool(true)),
             (Some(text), FlagKind::Bool) if is_one_of(text, &["no", "off", "n"]) => Ok(ParsedFlagValue::Bool(false)),
-            // etcd takes nanoseconds here and nothing else; what flags take is as clear.
+            // etcd accepts only nanoseconds here. The flag syntax is unambiguous, so accept it too.
             (Some(text), FlagKind::Span) => match text.parse() {
                 Ok(nanoseconds) => Ok(ParsedFlagValue::Span(nanoseconds)),
                 Err(_) => ParsedFlagValue::parse(flag.kind, text),
             },
-            // An empty value leaves etcd's default.
+            // An empty value keeps etcd's default.
             (Some(text), FlagKind::Urls | FlagKind::Words | FlagKind::OneOf(_)) if text.is_empty() => return Ok(()),
             (Some(text), kind) => ParsedFlagValue::parse(kind, text),
         };

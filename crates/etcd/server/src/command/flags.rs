@@ -1,9 +1,8 @@
-//! Every flag of etcd 3.5, those that 3.6 added, and our own: one table, from which the command line, the environment, the file, the help
-//! text and docs/reference/ are read.
+//! The table of all etcd 3.5, etcd 3.6 and Quorate-only flags. It drives parsing of the command line, environment and
+//! configuration file, and generates the help text and docs/reference/.
 //!
-//! A flag is in one of three states. *Built*: it does what etcd's does. *Warned*: it is not built, and ignoring it does no harm to
-//! data or access; the log says so once. *Refused*: it is not built, and ignoring it could endanger data or access, so a member
-//! that is given it does not start. Both of the latter count only when the value differs from etcd's default.
+//! Each flag has a [`FlagSupport`] level. An unsupported flag causes a warning or an error only if its value differs from etcd's
+//! default.
 
 mod basics;
 mod cluster;
@@ -14,33 +13,28 @@ mod tuning;
 
 use super::value::{FlagKind, ParsedFlagValue};
 
-/// One flag.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Flag {
-    /// As on etcd's command line, without dashes.
+    /// The command-line name, without leading dashes.
     pub name: &'static str,
-    /// What its values look like.
     pub kind: FlagKind,
     /// etcd's default, as text.
     pub default: &'static str,
-    /// What becomes of it here.
     pub state: FlagSupport,
-    /// Its key in the YAML file; a dot leads into a section. `None`: it cannot stand there.
+    /// The YAML key, with a dot between section and name. `None` if the flag cannot be set in the file.
     pub key: Option<&'static str>,
-    /// Which etcd knows it.
     pub era: EtcdVersions,
-    /// What it is for.
     pub help: &'static str,
 }
 
-/// How far Quorate supports a flag.
+/// Quorate's level of support for a flag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FlagSupport {
-    /// It does what etcd's does.
+    /// Behaves as in etcd.
     Built,
-    /// Not built; why ignoring it does no harm.
+    /// Not supported, but safe to ignore. The member logs the reason once as a warning.
     Warned(&'static str),
-    /// Not built; why ignoring it could endanger data or access.
+    /// Not supported, and ignoring it could endanger data or access control. Startup fails with the reason.
     Refused(&'static str),
 }
 
@@ -49,23 +43,20 @@ pub(super) enum FlagSupport {
 pub(super) enum EtcdVersions {
     /// 3.5 and 3.6.
     Both,
-    /// 3.6 and not 3.5.
     New,
-    /// 3.5 and not 3.6, or known to etcd only in order to be ignored.
+    /// Removed in 3.6, or accepted but ignored by etcd.
     Old,
-    /// None: it is ours.
     Ours,
 }
 
 impl Flag {
-    /// Its variable in the environment.
+    /// Returns the name of the flag's environment variable.
     pub(super) fn variable(&self) -> String {
         format!("ETCD_{}", self.name.to_uppercase().replace('-', "_"))
     }
 
-    /// Its default, parsed.
     pub(super) fn default_value(&self) -> ParsedFlagValue {
-        ParsedFlagValue::parse(self.kind, self.default).expect("the table's defaults are values of their kinds")
+        ParsedFlagValue::parse(self.kind, self.default).expect("flag defaults are valid")
     }
 
     const fn warned(mut self, why: &'static str) -> Flag {
@@ -115,15 +106,13 @@ pub(super) const SECTIONS: [(&str, &[Flag]); 6] = [
     ("Security", security::FLAGS),
     ("Logging, metrics, profiling and tracing", observe::FLAGS),
     ("Tuning", tuning::FLAGS),
-    ("Left over from etcd's older days", obsolete::FLAGS),
+    ("Obsolete flags", obsolete::FLAGS),
 ];
 
-/// Every flag.
 pub(super) fn all() -> impl Iterator<Item = &'static Flag> {
     SECTIONS.iter().flat_map(|(_, flags)| flags.iter())
 }
 
-/// The flag of this name.
 pub(super) fn find(name: &str) -> Option<&'static Flag> {
     all().find(|flag| flag.name == name)
 }
@@ -146,9 +135,9 @@ mod tests {
         let mut names = BTreeSet::new();
         let mut keys = BTreeSet::new();
         for flag in all() {
-            assert!(names.insert(flag.name), "--{} stands twice", flag.name);
+            assert!(names.insert(flag.name), "duplicate flag --{}", flag.name);
             if let Some(key) = flag.key {
-                assert!(keys.insert(key), "the key {key} stands twice");
+                assert!(keys.insert(key), "duplicate key {key}");
             }
         }
     }
@@ -165,7 +154,7 @@ mod tests {
     #[test]
     fn flags_that_guard_access_are_never_ignored() {
         for name in ["cert-file", "client-cert-auth", "client-crl-file", "peer-trusted-ca-file", "host-whitelist", "auth-token"] {
-            let flag = find(name).expect("etcd has it");
+            let flag = find(name).expect("the flag is in the table");
             assert!(!matches!(flag.state, FlagSupport::Warned(_)), "--{name}");
         }
     }

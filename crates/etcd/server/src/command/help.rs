@@ -1,4 +1,4 @@
-//! `quorate etcd --help`, from the table.
+//! Generates `quorate etcd --help` from the flag table.
 
 use super::flags::{Flag, FlagSupport, SECTIONS};
 use super::value::FlagKind;
@@ -20,17 +20,16 @@ Flags take the forms --name value and --name=value; a bool is turned off with --
 variable: --data-dir is ETCD_DATA_DIR.
 ";
 
-/// The whole text.
 pub(super) fn text() -> String {
     let mut text = USAGE.to_owned();
     for (heading, flags) in SECTIONS {
-        write!(text, "\n{heading}:\n").expect("a String takes everything");
+        write!(text, "\n{heading}:\n").expect("writing to a String cannot fail");
         for flag in flags {
-            write!(text, "  --{}{}\n    {}\n", flag.name, default(flag), flag.help).expect("a String takes everything");
+            write!(text, "  --{}{}\n    {}\n", flag.name, default(flag), flag.help).expect("writing to a String cannot fail");
             match flag.state {
                 FlagSupport::Built => {}
-                FlagSupport::Warned(why) => writeln!(text, "    Not built: {why}.").expect("a String takes everything"),
-                FlagSupport::Refused(why) => writeln!(text, "    Refused, not built: {why}.").expect("a String takes everything"),
+                FlagSupport::Warned(why) => writeln!(text, "    Not supported: {why}.").expect("writing to a String cannot fail"),
+                FlagSupport::Refused(why) => writeln!(text, "    Rejected: {why}.").expect("writing to a String cannot fail"),
             }
         }
     }

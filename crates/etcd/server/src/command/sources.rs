@@ -14,18 +14,18 @@ use etcd_wire::url::Url;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Values by flag; what is absent has its default.
+/// Explicitly set values, by flag name. Other flags have their defaults.
 #[derive(Debug, Default)]
 pub(super) struct FlagValues {
     values: BTreeMap<&'static str, (ParsedFlagValue, Source)>,
-    /// What the operator should know: sentences for the log.
+    /// Warnings to log at startup.
     pub warnings: Vec<String>,
 }
 
-/// What the command line asks for.
+/// The action that the command line selects.
 #[derive(Debug)]
 pub(super) enum CommandLine {
-    /// A member.
+    /// Run a member.
     Member(FlagValues),
     /// `--help`.
     Help,
@@ -54,13 +54,13 @@ pub(super) fn read(
     if path.is_empty() {
         given.read_environment(environment)?;
     } else {
-        // This flag is for one start and is not etcd's. The operator gives it on purpose, so it applies even with a file.
+        // This Quorate-only flag is passed deliberately for a single start, so it applies even with a configuration file.
         let found_anew = given.values.remove_entry("found-anew");
         let others = given.values.keys().any(|name| *name != "config-file") || !environment.is_empty();
         given = FlagValues { values: file::read(&path)?, warnings: Vec::new() };
         given.values.extend(found_anew);
         if others {
-            given.warnings.push(format!("flags and ETCD_* variables are ignored, because the file {path} was given"));
+            given.warnings.push(format!("flags and ETCD_* variables are ignored, because the configuration file {path} is used"));
         }
     }
     given.judge()?;
@@ -68,7 +68,7 @@ pub(super) fn read(
 }
 
 impl FlagValues {
-    /// Reads flags in Go's forms: `-name value`, `--name=value`, `--bool`. Returns whether help was asked for.
+    /// Parses Go's flag syntax: `-name value`, `--name=value`, `--bool`. Returns whether help was requested.
     fn read_arguments(&mut self, arguments: &[String]) -> Result<bool, ConfigFault> {
         let mut rest = arguments.iter();
         while let Some(argument) = rest.next() {
@@ -95,7 +95,7 @@ impl FlagValues {
             })?;
             let value = match inline {
                 Some(value) => value,
-                // Only a bool may stand alone, and only behind `=` can it be false: Go's rule.
+                // As in Go, only a boolean flag may omit its value, and setting it to false requires `=`.
                 None if flag.kind == FlagKind::Bool => "true",
                 None => rest.next().ok_or(ConfigFault::NoValue { flag: flag.name })?,
             };
@@ -105,21 +105,21 @@ impl FlagValues {
     }
 
     fn read_environment(&mut self, mut environment: BTreeMap<String, String>) -> Result<(), ConfigFault> {
-        // Images of containers say with it which etcd they hold; it is no wish to see the version.
+        // Container images set this variable to their etcd version. It does not mean `--version`.
         environment.remove("ETCD_VERSION");
         for flag in flags::all() {
             let Some(value) = environment.remove(&flag.variable()) else { continue };
             if self.is_given(flag.name) {
-                self.warnings.push(format!("{} is ignored, because --{} was given", flag.variable(), flag.name));
+                self.warnings.push(format!("{} is ignored, because --{} is set", flag.variable(), flag.name));
             } else {
                 self.set(flag, &value, Source::Environment)?;
             }
         }
-        // Kubernetes puts ETCD_SERVICE_HOST and the like into every container beside a service called etcd.
+        // Only warn: Kubernetes injects variables such as ETCD_SERVICE_HOST if a service is named etcd.
         for name in environment.keys() {
             let guess = nearest(name, flags::all().map(|flag| flag.variable()).collect::<Vec<_>>().iter().map(String::as_str))
-                .map_or_else(String::new, |near| format!("; is it meant to be {near}?"));
-            self.warnings.push(format!("{name} is not a variable that is known here{guess}"));
+                .map_or_else(String::new, |near| format!("; did you mean {near}?"));
+            self.warnings.push(format!("unrecognized environment variable {name}{guess}"));
         }
         Ok(())
     }
@@ -135,10 +135,10 @@ impl FlagValues {
         Ok(())
     }
 
-    /// Refuses what is not built and could do harm; warns of the rest.
+    /// Rejects unsupported flags that are unsafe to ignore, and warns about the other unsupported ones.
     fn judge(&mut self) -> Result<(), ConfigFault> {
         for (name, (value, source)) in &self.values {
-            let flag = flags::find(name).expect("only flags of the table are kept");
+            let flag = flags::find(name).expect("the flag is in the table");
             if *value == flag.default_value() || turned_off(flag, value) {
                 continue;
             }
@@ -153,7 +153,7 @@ impl FlagValues {
         Ok(())
     }
 
-    /// Whether the operator gave this flag.
+    /// Whether the flag was set explicitly.
     pub(super) fn is_given(&self, name: &str) -> bool {
         self.values.contains_key(name)
     }
@@ -161,73 +161,67 @@ impl FlagValues {
     fn value(&self, name: &str) -> ParsedFlagValue {
         match self.values.get(name) {
             Some((value, _)) => value.clone(),
-            None => flags::find(name).expect("a flag of the table").default_value(),
+            None => flags::find(name).expect("the flag is in the table").default_value(),
         }
     }
 
-    /// A text's value.
     pub(super) fn text(&self, name: &'static str) -> &str {
         match self.values.get(name) {
             Some((ParsedFlagValue::Text(text), _)) => text,
-            _ => flags::find(name).expect("a flag of the table").default,
+            _ => flags::find(name).expect("the flag is in the table").default,
         }
     }
 
-    /// A number's value.
     pub(super) fn number(&self, name: &str) -> u64 {
         match self.value(name) {
             ParsedFlagValue::Number(number) => number,
-            other => unreachable!("--{name} is a number, not {other:?}"),
+            other => unreachable!("--{name}: expected a number, got {other:?}"),
         }
     }
 
-    /// A bool's value.
     pub(super) fn bool(&self, name: &str) -> bool {
         self.value(name) == ParsedFlagValue::Bool(true)
     }
 
-    /// A number's value, which may be below zero.
     pub(crate) fn signed(&self, name: &str) -> i64 {
         match self.value(name) {
             ParsedFlagValue::Signed(number) => number,
-            other => unreachable!("--{name} is a number, not {other:?}"),
+            other => unreachable!("--{name}: expected a signed number, got {other:?}"),
         }
     }
 
-    /// A span's value; below zero counts as zero.
+    /// Negative durations are clamped to zero.
     pub(super) fn span(&self, name: &str) -> Duration {
         match self.value(name) {
             ParsedFlagValue::Span(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
-            other => unreachable!("--{name} is a span, not {other:?}"),
+            other => unreachable!("--{name}: expected a duration, got {other:?}"),
         }
     }
 
-    /// Whether what was given came from a file.
+    /// Whether the values came from a configuration file.
     pub(crate) fn is_given_by_file(&self) -> bool {
         self.values.values().any(|(_, source)| *source == Source::File)
     }
 
-    /// A list of URLs.
     pub(super) fn urls(&self, name: &str) -> Vec<Url> {
         match self.value(name) {
             ParsedFlagValue::Urls(urls) => urls,
-            other => unreachable!("--{name} is a list of URLs, not {other:?}"),
+            other => unreachable!("--{name}: expected URLs, got {other:?}"),
         }
     }
 
-    /// A list of words.
     pub(super) fn words(&self, name: &str) -> Vec<String> {
         match self.value(name) {
             ParsedFlagValue::Words(words) => words,
-            other => unreachable!("--{name} is a list of words, not {other:?}"),
+            other => unreachable!("--{name}: expected a list, got {other:?}"),
         }
     }
 }
 
-/// Values beside the default that also mean "nothing of the kind is wanted".
+/// Whether a non-default value also leaves the feature disabled.
 fn turned_off(flag: &Flag, value: &ParsedFlagValue) -> bool {
     match (flag.name, value) {
-        // etcd takes an empty list for "any".
+        // etcd treats an empty list as "allow all".
         ("host-whitelist" | "cors", ParsedFlagValue::Words(words)) => {
             words.iter().all(String::is_empty) || words.iter().any(|w| w == "*")
         }

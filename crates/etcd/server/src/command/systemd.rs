@@ -1,15 +1,15 @@
-//! Telling systemd that the member serves: units with `Type=notify`, such as Debian's for etcd, wait for it (sd_notify(3)).
+//! systemd readiness notification (sd_notify(3)). Units with `Type=notify`, such as Debian's etcd unit, wait for it.
 
 use std::io;
 #[cfg(target_os = "linux")]
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// Says "ready" on the socket that systemd named, if it named one.
+/// Sends `READY=1` to `NOTIFY_SOCKET`, if it is set.
 pub(super) fn notify_ready() {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
     if let Err(error) = send(&socket.to_string_lossy(), b"READY=1") {
-        tracing::warn!("systemd cannot be told that this member is ready: {error}");
+        tracing::warn!("failed to notify systemd of readiness: {error}");
     }
 }
 
@@ -29,17 +29,17 @@ mod tests {
 
     #[test]
     fn the_message_arrives_at_either_kind_of_socket() {
-        let folder = tempfile::tempdir().expect("the temporary folder can be written");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let path = folder.path().join("notify");
         let name = format!("quorate-notify-{}", std::process::id());
-        let abstract_name = SocketAddr::from_abstract_name(&name).expect("a short name");
+        let abstract_name = SocketAddr::from_abstract_name(&name).expect("valid abstract name");
         for (listener, address) in [
-            (UnixDatagram::bind(&path).expect("the temporary folder can be written"), path.display().to_string()),
-            (UnixDatagram::bind_addr(&abstract_name).expect("the name is free"), format!("@{name}")),
+            (UnixDatagram::bind(&path).expect("bind path socket"), path.display().to_string()),
+            (UnixDatagram::bind_addr(&abstract_name).expect("bind abstract socket"), format!("@{name}")),
         ] {
-            send(&address, b"READY=1").expect("somebody listens");
+            send(&address, b"READY=1").expect("send notification");
             let mut message = [0; 16];
-            let length = listener.recv(&mut message).expect("it was sent");
+            let length = listener.recv(&mut message).expect("receive notification");
             assert_eq!(&message[..length], b"READY=1");
         }
     }

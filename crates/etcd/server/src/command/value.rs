@@ -1,4 +1,4 @@
-//! Values of flags: parsed as Go's flag package and etcd's own types parse them.
+//! Parses flag values as Go's flag package and etcd's flag types do.
 
 use etcd_wire::url::Url;
 
@@ -7,17 +7,13 @@ use etcd_wire::url::Url;
 pub(super) enum ParsedFlagValue {
     /// [`FlagKind::Text`] and [`FlagKind::OneOf`].
     Text(String),
-    /// [`FlagKind::Bool`].
     Bool(bool),
-    /// [`FlagKind::Number`].
     Number(u64),
-    /// [`FlagKind::Signed`].
     Signed(i64),
-    /// [`FlagKind::Span`], in nanoseconds.
+    /// In nanoseconds.
     Span(i64),
-    /// [`FlagKind::Urls`], in order and each once.
+    /// Sorted and deduplicated.
     Urls(Vec<Url>),
-    /// [`FlagKind::Words`].
     Words(Vec<String>),
 }
 
@@ -33,21 +29,21 @@ impl ParsedFlagValue {
             FlagKind::Bool => bool(text).map(ParsedFlagValue::Bool).ok_or_else(|| wanted("true or false")),
             FlagKind::Number(max) => match whole(text) {
                 Some(number) if number <= max => Ok(ParsedFlagValue::Number(number)),
-                _ if max == u64::MAX => Err(wanted("a whole number")),
-                _ => Err(ExpectedValue(format!("a whole number from 0 to {max}"))),
+                _ if max == u64::MAX => Err(wanted("a non-negative integer")),
+                _ => Err(ExpectedValue(format!("an integer from 0 to {max}"))),
             },
             FlagKind::Signed => {
                 let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
                 let number = whole(digits).and_then(|number| i64::try_from(number).ok());
-                number.map(|n| ParsedFlagValue::Signed(if negative { -n } else { n })).ok_or_else(|| wanted("a whole number"))
+                number.map(|n| ParsedFlagValue::Signed(if negative { -n } else { n })).ok_or_else(|| wanted("an integer"))
             }
             FlagKind::Span => {
-                span(text).map(ParsedFlagValue::Span).ok_or_else(|| wanted("a span of time such as 100ms, 5s or 1h30m"))
+                span(text).map(ParsedFlagValue::Span).ok_or_else(|| wanted("a duration such as 100ms, 5s or 1h30m"))
             }
             FlagKind::Urls => urls(text).map(ParsedFlagValue::Urls),
             FlagKind::Words if text.is_empty() => Ok(ParsedFlagValue::Words(Vec::new())),
             FlagKind::Words => Ok(ParsedFlagValue::Words(text.split(',').map(|word| word.trim().to_owned()).collect())),
-            // Go takes log levels in capitals, too.
+            // Go also accepts uppercase log levels.
             FlagKind::OneOf(words) => match words.iter().find(|word| word.eq_ignore_ascii_case(text)) {
                 Some(word) => Ok(ParsedFlagValue::Text((*word).to_owned())),
                 None => Err(ExpectedValue(words.join(" or "))),
@@ -56,7 +52,7 @@ impl ParsedFlagValue {
     }
 }
 
-/// A list of URLs: in order and each once, as etcd keeps them. Empty text is an empty list.
+/// Parses a possibly empty list of URLs. Like etcd, sorts and deduplicates it.
 pub(super) fn urls(text: &str) -> Result<Vec<Url>, ExpectedValue> {
     if text.is_empty() {
         return Ok(Vec::new());
@@ -67,7 +63,7 @@ pub(super) fn urls(text: &str) -> Result<Vec<Url>, ExpectedValue> {
     Ok(urls)
 }
 
-/// What Go's strconv.ParseBool takes.
+/// Matches Go's `strconv.ParseBool`.
 fn bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
@@ -76,7 +72,7 @@ fn bool(text: &str) -> Option<bool> {
     }
 }
 
-/// What Go's strconv.ParseUint takes with base 0: 0x, 0o, 0b and a leading 0 for octal.
+/// Matches Go's `strconv.ParseUint` with base 0: accepts 0x, 0o, 0b, and a leading 0 for octal.
 fn whole(text: &str) -> Option<u64> {
     let lower = text.to_ascii_lowercase().replace('_', "");
     let (digits, radix) = match lower.as_bytes() {
@@ -86,11 +82,11 @@ fn whole(text: &str) -> Option<u64> {
         [b'0', _, ..] => (&lower[1..], 8),
         _ => (lower.as_str(), 10),
     };
-    // Rust would take a sign here.
+    // `from_str_radix` would accept a sign.
     digits.chars().all(|c| c.is_ascii_hexdigit()).then(|| u64::from_str_radix(digits, radix).ok()).flatten()
 }
 
-/// What Go's time.ParseDuration takes, in nanoseconds.
+/// Matches Go's `time.ParseDuration`. Returns nanoseconds.
 fn span(text: &str) -> Option<i64> {
     let (sign, mut rest) = match text.as_bytes().first()? {
         b'-' => (-1.0, &text[1..]),
@@ -132,21 +128,20 @@ fn wanted(what: &str) -> ExpectedValue {
 /// The type of a flag's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FlagKind {
-    /// Any text.
     Text,
-    /// True or false; alone it means true.
+    /// The flag without a value means true.
     Bool,
-    /// A whole number from zero up, at most this.
+    /// An unsigned integer with this inclusive maximum.
     Number(u64),
-    /// A whole number, also below zero.
+    /// A signed integer.
     Signed,
-    /// A span of time: `1h15m`, `100ms`. In the file: nanoseconds.
+    /// A duration such as `1h15m` or `100ms`. The configuration file uses nanoseconds.
     Span,
-    /// URLs, apart by commas.
+    /// Comma-separated URLs.
     Urls,
-    /// Words, apart by commas.
+    /// Comma-separated strings.
     Words,
-    /// One of these words.
+    /// One of a fixed set of values.
     OneOf(&'static [&'static str]),
 }
 

@@ -1,8 +1,8 @@
-//! Exports a snapshot in etcd's format, for clients and Go members: the bbolt file that a Go member would have, built from our data
-//! file at one point in time.
+//! Exports a snapshot for clients and Go members: a bbolt file in etcd's format, built from a point-in-time view of the data
+//! file.
 //!
-//! Its length and its first pages depend on all the rest, so the data is read twice: to measure it, and as the receiver takes it. A copy on
-//! the disk would hold up the log's syncs. Each snapshot has a thread of its own, which gives way to all others.
+//! The file size and header pages depend on the rest of the file, so the data is read twice: once to compute the layout, and once
+//! to stream it. A temporary copy on disk would delay WAL syncs. Each export runs on a dedicated low-priority thread.
 
 use crate::priority::give_way;
 use bytes::Bytes;
@@ -17,33 +17,33 @@ use std::thread;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-/// A snapshot is given up if its receiver takes nothing for so long. While it is held, the data file grows with each flush.
+/// Timeout for the receiver to read the next chunk. While an export is open, the data file grows with every flush.
 pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Asks the thread for its next bytes.
+/// A request to the export thread for the next chunk.
 type PieceRequest = oneshot::Sender<Result<Bytes, ExportError>>;
 
-/// A snapshot on its way to a client or a Go member.
+/// A snapshot being streamed to a client or a Go member.
 pub(crate) struct BoltSnapshotReader {
-    /// Who is in the cluster as of its last entry.
+    /// The membership at the snapshot's last entry.
     cluster: Membership,
-    /// How much is left to be taken.
+    /// Number of bytes not yet returned to the caller.
     remaining: u64,
-    /// What was read and not taken yet.
+    /// Bytes received from the export thread but not yet returned.
     waiting: Bytes,
-    /// The answers are the file, and behind it the SHA-256 of all.
+    /// The responses are the chunks of the file, followed by its SHA-256.
     requests: mpsc::Sender<PieceRequest>,
 }
 
-/// The thread's end of a [`BoltSnapshotReader`]. A write returns once its bytes are taken.
+/// The export thread's end of a [`BoltSnapshotReader`]. A write blocks until the reader requests a chunk.
 struct PieceFeed {
-    /// `None` once the receiver has gone, or has not asked in time.
+    /// `None` once the reader has been dropped or has timed out.
     requests: Option<mpsc::Receiver<PieceRequest>>,
     patience: Duration,
     checksum: Context,
 }
 
-/// `turn` is held while the snapshot is measured.
+/// Starts an export. `permit` is held while the layout is computed.
 pub(super) async fn export(
     file: DataFile,
     turn: OwnedSemaphorePermit,
@@ -67,7 +67,7 @@ pub(super) async fn export(
         }
     };
     thread::Builder::new().name("snapshot".to_owned()).spawn(|| storage::paced(work))?;
-    told.await.map_err(|_| io::Error::other("the thread that makes it has ended"))?
+    told.await.map_err(|_| io::Error::other("the export thread exited"))?
 }
 
 fn measure(file: &DataFile) -> Result<(DataFileExportReader, FileLayout), ExportError> {
@@ -80,7 +80,7 @@ fn measure(file: &DataFile) -> Result<(DataFileExportReader, FileLayout), Export
 fn send(mut moment: DataFileExportReader, layout: FileLayout, feed: &mut PieceFeed) -> Result<Bytes, ExportError> {
     moment.rewind()?;
     let (feed, written) = write_moment(&mut moment, Writer::with_layout(feed, layout)?)?.end()?;
-    assert_eq!(written, layout, "one moment of the data file gave two different snapshots");
+    assert_eq!(written, layout, "two passes over the same view produced different layouts");
     Ok(Bytes::copy_from_slice(feed.checksum.clone().finish().as_ref()))
 }
 
@@ -107,17 +107,16 @@ impl Write for PieceFeed {
 }
 
 impl BoltSnapshotReader {
-    /// Who is in the cluster, and the last entry whose effect this holds.
+    /// Returns the snapshot's membership and last applied entry.
     pub(crate) fn cluster(&self) -> &Membership {
         &self.cluster
     }
 
-    /// How much is left to be taken.
     pub(crate) fn remaining_bytes(&self) -> u64 {
         self.remaining
     }
 
-    /// The next piece of at most so many bytes; empty after the last.
+    /// Returns the next chunk of at most `bytes` bytes, or an empty chunk at the end.
     pub(crate) async fn next_piece(&mut self, bytes: usize) -> Result<Bytes, ExportError> {
         while self.waiting.is_empty() && self.remaining > 0 {
             self.waiting = self.ask().await?;
@@ -127,7 +126,8 @@ impl BoltSnapshotReader {
         Ok(piece)
     }
 
-    /// The same for a Go member, which takes no checksum. It is awaited all the same: only it says that the file was made to its end.
+    /// Like [`Self::next_chunk`], for a Go member. Go expects no checksum, but this still waits for it, because only the checksum
+    /// proves that the export completed.
     pub(crate) async fn next_piece_for_go(&mut self, bytes: usize) -> Result<Bytes, ExportError> {
         let piece = self.next_piece(bytes).await?;
         if piece.is_empty() {
@@ -136,7 +136,7 @@ impl BoltSnapshotReader {
         Ok(piece)
     }
 
-    /// The SHA-256 of the whole file, once its last piece was taken.
+    /// Returns the SHA-256 of the file. Call this after reading the last chunk.
     pub(crate) async fn checksum(&mut self) -> Result<Bytes, ExportError> {
         self.ask().await
     }
@@ -166,12 +166,12 @@ mod tests {
 
     fn machine(folder: &Path) -> Machine {
         let opened = open_keyspace(Disk::real(folder), LogOptions::default(), DataFileCacheSizes::default());
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
         blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap().machine
     }
 
-    /// Writes all keys anew, 2 MB, and compacts what was before.
+    /// Overwrites all keys (2 MB) and compacts the older revisions.
     fn rewrite(machine: &mut Machine, round: u8) -> DataFile {
         let put = |key: u64| PutRequest { key: key.to_string().into(), value: vec![round; 20_000].into(), ..Default::default() };
         let compact = CompactRequest { revision: i64::from(round) * KEYS as i64, physical: false };
@@ -203,7 +203,7 @@ mod tests {
             rewrite(&mut machine, round);
             sent.extend(snapshot.next_piece(usize::MAX).await.unwrap());
             if snapshot.remaining_bytes() == 0 {
-                assert!(round > 4, "it left in few pieces");
+                assert!(round > 4, "the snapshot must span several chunks");
                 break;
             }
         }

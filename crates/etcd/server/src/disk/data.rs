@@ -19,14 +19,14 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the data thread. Commands run in order.
 pub(crate) enum DataCommand {
-    /// Write what the machine changed.
+    /// Write the state machine's changes to the data file.
     Flush { file: DataFileId, data: DataFile, flush: FlushBatch },
-    /// Write a line into the journal.
+    /// Append a line to the journal.
     Note(JournalNote),
 }
 
-/// Starts the data thread. `lock` keeps other processes out of the folder for as long as the thread may write, which may be long after the
-/// log's thread ended: a disk may hang.
+/// Starts the data thread. It holds the data directory lock for as long as it may write, which on a hung disk can be long after
+/// the log thread has exited.
 pub(crate) fn start(
     name: &str,
     journal: Journal,
@@ -62,9 +62,9 @@ fn write(
                 let begun = Instant::now();
                 let durable = data.write(&flush)?;
                 metrics.backend_committed(begun.elapsed());
-                // Dropped first: the replica's thread would copy changes that are still shared before it frees them.
+                // Drop the changes before notifying the replica, which would have to copy them if they were still shared.
                 drop(flush.changes);
-                // A replica that is gone needs no answer.
+                // The replica may have stopped.
                 let _ = events.send(DiskThreadsEvent::Data(DataEvent::Flushed(file, durable)));
                 release.on_flushed(file, data, !flush.removed.is_empty());
             }

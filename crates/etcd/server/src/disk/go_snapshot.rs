@@ -1,11 +1,12 @@
 //! Exchanges snapshots with Go members, which send their database file.
 //!
 //! ```text
-//!   Go leader ── file ──▶ a file without a name ── row by row ──▶ data file
-//!   data file ── row by row, as a file ──▶ Go follower
+//!   Go leader ── bbolt file ──▶ anonymous temporary file ── row by row ──▶ data file
+//!   data file ── row by row, as a bbolt file ──▶ Go follower
 //! ```
 //!
-//! Who is in the cluster stands in the message before the file. Up to 3.5 that is what counts, and not what the file says.
+//! The message that precedes the file carries the membership. Up to etcd 3.5, it takes precedence over the membership in the
+//! file.
 
 use super::snapshot::SnapshotChunk;
 use consensus::{NodeId, Snapshot};
@@ -39,7 +40,7 @@ impl ReadAt for ReceivedFile {
     }
 }
 
-/// Makes a data file of what a Go leader sends; `None` if it stopped in the middle.
+/// Receives a Go leader's snapshot and converts it to a data file. Returns `None` if the transfer was interrupted.
 pub(super) fn write(
     folder: &DataFolder,
     from: NodeId,
@@ -66,10 +67,10 @@ fn convert(
     cluster: Membership,
     file: ReceivedFile,
 ) -> Result<SealedData, String> {
-    let mut file = GoFile::read(Path::new("the file of its database"), file).map_err(|why| why.to_string())?;
+    let mut file = GoFile::read(Path::new("the received database file"), file).map_err(|why| why.to_string())?;
     let contents = &mut file.contents;
     if contents.applied.index != snapshot.position.index {
-        return Err(format!("it is said to end at {}, and holds what entry {} did", snapshot.position, contents.applied));
+        return Err(format!("the snapshot metadata is for entry {}, but the database is at entry {}", snapshot.position, contents.applied));
     }
     let Membership { members, removed, cluster_version, .. } = cluster;
     contents.applied = snapshot.position;
@@ -78,6 +79,6 @@ fn convert(
     let mut pieces = file.pieces(&mut failed).map_err(|why| why.to_string())?;
     let made = folder.receive(&format!("from-{from}"), &mut pieces);
     drop(pieces);
-    // Without its end a snapshot is none.
+    // A read failure truncates the stream and makes `receive` fail, so report that failure as the cause.
     made.map_err(|why| failed.map_or_else(|| why.to_string(), |why| why.to_string()))
 }

@@ -1,4 +1,4 @@
-//! The thread that writes the log.
+//! The thread that writes the WAL.
 
 use super::{DataEvent, DiskThreadsEvent, failed};
 use crate::error::FatalError;
@@ -14,17 +14,17 @@ use tokio::sync::oneshot;
 
 /// A command for the log thread. Commands run in order.
 pub(crate) enum LogCommand {
-    /// Write and sync these.
+    /// Write and sync a batch.
     Persist(Vec<Persist>),
-    /// What the data file holds may go, up to this index.
+    /// Discard entries up to `upto` that the data file covers.
     Cut { upto: u64, covered: DurablePosition },
-    /// A peer's snapshot takes the place of data file and log.
+    /// Replace the data file and the WAL with a peer's snapshot.
     Install { snapshot: Snapshot, sealed: Box<SealedData> },
-    /// Store the known births of the members. `done` is signalled once they are durable.
+    /// Store the members' known data directory IDs. `done` is signalled once they are durable.
     Remember { file: Arc<BirthsFile>, births: Births, done: oneshot::Sender<()> },
 }
 
-/// Starts the log thread. `lock` keeps other processes out of the folder for as long as the thread may write.
+/// Starts the log thread, which holds the data directory lock for as long as it may write.
 pub(crate) fn start(
     name: &str,
     log: Log,
@@ -68,7 +68,7 @@ impl LogWriter for LogWorker {
 
     fn carry_out(&mut self, command: LogCommand) -> Result<(), Fault> {
         match command {
-            LogCommand::Persist(_) => unreachable!("it is a write"),
+            LogCommand::Persist(_) => unreachable!("Persist commands are handled by `persist`"),
             LogCommand::Cut { upto, covered } => self.log.cut_below(upto, &covered),
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(sealed.install(&mut self.log)?);
@@ -92,7 +92,7 @@ impl LogWriter for LogWorker {
 
 impl LogWorker {
     fn tell(&self, ticket: Ticket) {
-        // A protocol that is gone needs no answer.
+        // The protocol loop may have stopped.
         let _ = self.events.send(DiskThreadsEvent::Persisted(ticket));
     }
 }
@@ -126,10 +126,10 @@ mod tests {
     #[test]
     fn a_write_waits_for_the_removal_of_one_segment_at_most() {
         let folder = tempfile::tempdir().unwrap();
-        // One entry a segment.
+        // One entry per segment.
         let small = LogOptions { segment_bytes: 1 << 10, step_bytes: 1 << 10, ..LogOptions::default() };
         let opened = open_keyspace(Disk::real(folder.path()), small, DataFileCacheSizes::default());
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
         let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
         let segments = || std::fs::read_dir(folder.path().join("log")).unwrap().count();
@@ -155,15 +155,15 @@ mod tests {
         assert!(before as u64 >= ENTRIES);
         commands.send(LogCommand::Cut { upto: ENTRIES, covered }).unwrap();
         assert!(step(&mut writer));
-        assert_eq!(segments(), before, "a cut by itself removes nothing");
+        assert_eq!(segments(), before, "compaction must defer segment removal");
         for index in ENTRIES + 1..ENTRIES + 10 {
             commands.send(persist(index)).unwrap();
             assert!(step(&mut writer) && step(&mut writer));
-            // The entry came with a segment of its own.
-            assert_eq!(segments(), before, "one goes after each write");
+            // The new entry added a segment.
+            assert_eq!(segments(), before, "one segment is removed after each write");
         }
 
-        // Without anything to write the rest goes, too, and then the thread ends.
+        // Once idle, the thread removes the remaining segments and exits.
         commands.send(persist(ENTRIES + 10)).unwrap();
         drop(commands);
         write_log(&mut writer, &received).unwrap();

@@ -1,7 +1,6 @@
-//! The thread that reads old data: log entries for lagging followers and for the state machine after a start, and pages of history
-//! for lagging watchers.
+//! The read thread. Fetches log entries for lagging followers and for replay at startup, and history pages for lagging watchers.
 //!
-//! Each read has a bound in bytes, and nothing is written or synced here: no reader waits for a slow disk's writes.
+//! Every read is bounded in bytes. This thread never writes or syncs, so reads do not queue behind writes to a slow disk.
 
 use super::{DataEvent, DiskThreadsEvent, failed};
 use crate::error::FatalError;
@@ -15,13 +14,13 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the read thread. Commands run in order.
 pub(crate) enum ReadCommand {
-    /// Old entries.
+    /// Reads entries from the WAL.
     Fetch(Fetch),
-    /// A page of the history.
+    /// Reads a page of the MVCC history.
     Page { file: DataFileId, reader: HistoryReader, want: PageRequest },
 }
 
-/// Starts the reading thread.
+/// Spawns the read thread.
 pub(crate) fn start(
     name: &str,
     log: LogReader,
@@ -30,7 +29,7 @@ pub(crate) fn start(
     let failed = failed(events.clone());
     DiskThread::start(format!("{name}-reads"), failed, move |commands| {
         for command in commands {
-            // A protocol that is gone needs no answer.
+            // The send fails only if the protocol loop has exited.
             let _ = events.send(carry_out(&log, command)?);
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! When the data thread looks for free space in the data file, and how fast it gives that back to the file system.
+//! Schedules the data thread's scans for free space in the data file, and rate-limits returning that space to the file system.
 
 use crate::error::FatalError;
 use etcd_member::DataFileId;
@@ -8,21 +8,22 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
-/// Free space is looked for so long after the last flush that removed something, or later if a reader still holds it.
+/// Delay between the last flush that removed data and the scan. The scan is postponed while a reader still pins the space.
 const SEARCH_AFTER: Duration = Duration::from_secs(3);
-/// For so long a flush waits for that. Clients do not.
+/// Maximum time that a scan may delay a flush. Clients are not blocked.
 const SEARCH_DELAYS: Duration = Duration::from_secs(1);
-/// The log's syncs wait while the file system frees blocks. So holes are small, and a rest follows each.
+/// Maximum size of one hole. WAL syncs block while the file system frees blocks, so holes are small and each is followed by a
+/// pause.
 const HOLE_BYTES: u64 = 1 << 20;
-/// The rest after a hole of the full size; that after a smaller one is shorter in proportion.
+/// Pause after a full-size hole, scaled down for smaller ones.
 const HOLE_REST: Duration = Duration::from_millis(25);
-/// On a slow disk the rest is longer: so many times as long as the hole took.
+/// Minimum ratio of the pause to the time spent punching the hole. Lengthens the pause on a slow disk.
 const REST_OVER_WORK: u32 = 9;
 
-/// What is left to do for the data file that was flushed last.
+/// Pending space reclamation for the most recently flushed data file.
 #[derive(Default)]
 pub(super) struct SpaceRelease {
-    /// Only while something is left to do: it keeps a replaced file on the disk.
+    /// Set only while work is pending, because the handle keeps a replaced file on disk.
     file: Option<(DataFileId, DataFile)>,
     search_at: Option<Instant>,
     punch_at: Option<Instant>,
@@ -30,7 +31,7 @@ pub(super) struct SpaceRelease {
 }
 
 impl SpaceRelease {
-    /// When [`SpaceRelease::step`] has something to do.
+    /// Returns when [`SpaceRelease::step`] is next due.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.search_at.into_iter().chain(self.punch_at).min()
     }
@@ -45,7 +46,7 @@ impl SpaceRelease {
         }
     }
 
-    /// Searches, or punches one hole. Commands that come meanwhile go to `waiting`.
+    /// Scans for free space or punches one hole. Commands that arrive meanwhile are queued in `waiting`.
     pub(super) fn step<Command>(
         &mut self,
         commands: &Receiver<Command>,
@@ -71,14 +72,14 @@ impl SpaceRelease {
         self.punch_at = None;
         match data.punch_hole(HOLE_BYTES) {
             Ok(0) => {
-                info!(bytes = std::mem::take(&mut self.punched_bytes), "gave free space of the data file back to the file system")
+                info!(bytes = std::mem::take(&mut self.punched_bytes), "returned free space in the data file to the file system")
             }
             Ok(bytes) => {
                 self.punched_bytes += bytes;
                 let rest = HOLE_REST.mul_f64(bytes as f64 / HOLE_BYTES as f64).max(begun.elapsed() * REST_OVER_WORK);
                 self.punch_at = Some(Instant::now() + rest);
             }
-            Err(error) => warn!(%error, "cannot punch holes in the data file: its free space stays in it, and is used again"),
+            Err(error) => warn!(%error, "cannot punch holes in the data file; its free space stays allocated and will be reused"),
         }
     }
 }

@@ -7,21 +7,20 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 
 /// A snapshot that is being received and written to disk.
 pub(crate) struct IncomingSnapshot {
-    /// Where its pieces go. Dropped before [`SnapshotChunk::End`]: it is thrown away.
+    /// Dropping this sender before [`SnapshotChunk::End`] discards the snapshot.
     pub(crate) pieces: mpsc::Sender<SnapshotChunk>,
-    /// What became of it, after [`SnapshotChunk::End`].
+    /// The result, available after [`SnapshotChunk::End`].
     pub(crate) sealed: oneshot::Receiver<Result<IncomingSnapshotPermit, String>>,
-    /// True once a newer leader waits to send another one.
+    /// Becomes true when a newer leader is waiting to send its snapshot.
     pub(crate) outdated: watch::Receiver<bool>,
 }
 
 /// The permit to receive a snapshot. No other snapshot is accepted until the protocol has finished with this one.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshotPermit(
-    #[expect(dead_code, reason = "held, and given back when dropped")] pub(crate) OwnedSemaphorePermit,
+    #[expect(dead_code, reason = "held only to be released on drop")] pub(crate) OwnedSemaphorePermit,
 );
 
-/// A piece of a snapshot.
 #[derive(Debug)]
 pub(crate) enum SnapshotChunk {
     Content(Bytes),
@@ -37,9 +36,9 @@ pub(crate) struct OutgoingSnapshot {
 
 /// The format of a snapshot, which depends on the receiver.
 pub(crate) enum SnapshotFormat {
-    /// For a member of ours.
+    /// For a Quorate member.
     Quorate {
-        /// How long the content is.
+        /// Content length.
         bytes: u64,
     },
     /// For a Go member, which also receives the cluster's membership.

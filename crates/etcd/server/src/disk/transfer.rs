@@ -16,25 +16,26 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// How many pieces wait between the network and the disk.
+/// Maximum number of chunks buffered between the network and the disk.
 const PIECES: usize = 4;
-/// About how many bytes a piece has.
+/// Approximate chunk size.
 const PIECE_BYTES: usize = 64 << 10;
-/// How long a newer leader's snapshot waits for an older one's to be given up.
+/// Maximum time that a newer leader's snapshot waits for the previous transfer to abort.
 const GIVING_UP: Duration = Duration::from_secs(3);
 
 /// This member's incoming and outgoing snapshot transfers.
 pub(crate) struct SnapshotTransfers {
     folder: DataFolder,
-    /// What snapshots are made of.
+    /// The source of outgoing snapshots.
     file: Mutex<DataFile>,
-    /// The one that is here whole and not yet in force.
+    /// The snapshot that is fully received but not yet installed.
     arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
-    /// One at a time arrives or waits for the protocol: each takes a machine's memory and the disk's room.
+    /// Limits incoming snapshots, in transfer or awaiting the protocol, to one. Each needs disk space and the memory of a state
+    /// machine.
     arriving: Arc<Semaphore>,
-    /// The term of that snapshot's sender, and a channel to signal that a newer leader is waiting.
+    /// The term of the incoming snapshot's sender, and a channel to signal that a newer leader is waiting.
     sender: Mutex<(u64, watch::Sender<bool>)>,
-    /// Of the snapshots in etcd's format, one at a time is measured.
+    /// Serializes the size computation of snapshots in etcd's format.
     exporting: Arc<Semaphore>,
 }
 
@@ -54,41 +55,39 @@ impl SnapshotTransfers {
         }
     }
 
-    /// Takes the snapshot that arrived.
     pub(crate) fn take_arrived(&self) -> Option<ReceivedSnapshot> {
-        self.arrived.lock().expect("nobody panics while holding it").take()
+        self.arrived.lock().expect("lock poisoned").take()
     }
 
-    /// From now on this is the member's data file.
+    /// Replaces the data file that snapshots are read from.
     pub(crate) fn set_file(&self, file: DataFile) {
-        *self.file.lock().expect("nobody panics while holding it") = file;
+        *self.file.lock().expect("lock poisoned") = file;
     }
 
-    /// What snapshots are made of now.
     fn file(&self) -> DataFile {
-        self.file.lock().expect("nobody panics while holding it").clone()
+        self.file.lock().expect("lock poisoned").clone()
     }
 
-    /// The turn of a snapshot that the leader of a term sends. A leader that was replaced may have stopped in the middle of its own, which is given up
-    /// then; one that still arrives, or is here whole, is not.
+    /// Acquires the permit to receive a snapshot from the leader of `term`. A deposed leader's transfer is aborted if it has
+    /// stalled, but not if it is still progressing or is complete.
     async fn turn(&self, term: u64) -> Result<OwnedSemaphorePermit, String> {
-        let taken = || "another one is arriving".to_owned();
+        let taken = || "another snapshot is being received".to_owned();
         if let Ok(turn) = self.arriving.clone().try_acquire_owned() {
             return Ok(turn);
         }
         {
-            let earlier = self.sender.lock().expect("nobody panics while holding it");
+            let earlier = self.sender.lock().expect("lock poisoned");
             if earlier.0 >= term {
                 return Err(taken());
             }
             earlier.1.send_replace(true);
         }
         let turn = timeout(GIVING_UP, self.arriving.clone().acquire_owned()).await.map_err(|_| taken())?;
-        Ok(turn.expect("never closed"))
+        Ok(turn.expect("semaphore is never closed"))
     }
 
-    /// Begins to take a snapshot from a peer, which leads in `term`; the reason if there cannot be another now. `go`: it is a Go member, which says
-    /// that these are the members.
+    /// Starts receiving a snapshot from the leader of `term`. Fails if another one is in progress. If the sender is a Go member,
+    /// `go_membership` is the membership that it declared.
     pub(crate) async fn begin(
         &self,
         from: NodeId,
@@ -98,7 +97,7 @@ impl SnapshotTransfers {
     ) -> Result<IncomingSnapshot, String> {
         let turn = self.turn(term).await?;
         let (wait, outdated) = watch::channel(false);
-        *self.sender.lock().expect("nobody panics while holding it") = (term, wait);
+        *self.sender.lock().expect("lock poisoned") = (term, wait);
         let (pieces, mut received) = mpsc::channel(PIECES);
         let (tell, sealed) = oneshot::channel();
         let (arrived, folder) = (self.arrived.clone(), self.folder.clone());
@@ -114,7 +113,7 @@ impl SnapshotTransfers {
                     return Err(why);
                 }
                 // A snapshot that is still here was never announced to the protocol: its request ended early and released the permit.
-                let earlier = arrived.lock().expect("nobody panics while holding it").replace((snapshot, sealed));
+                let earlier = arrived.lock().expect("lock poisoned").replace((snapshot, sealed));
                 if let Some((_, earlier)) = earlier {
                     let _ = earlier.discard();
                 }
@@ -126,7 +125,7 @@ impl SnapshotTransfers {
     }
 }
 
-/// Writes all pieces; `None` if they stopped coming.
+/// Writes all chunks to a new data file. Returns `None` if the transfer was aborted.
 fn write(folder: &DataFolder, from: NodeId, pieces: &mut mpsc::Receiver<SnapshotChunk>) -> Option<Result<SealedData, String>> {
     let (mut ended, mut gone) = (false, false);
     let mut chunks = std::iter::from_fn(|| match pieces.blocking_recv() {
@@ -144,21 +143,21 @@ fn write(folder: &DataFolder, from: NodeId, pieces: &mut mpsc::Receiver<Snapshot
         Ok(sealed) if ended => Some(Ok(sealed)),
         Ok(sealed) => {
             let _ = sealed.discard();
-            (!gone).then(|| Err("there is more than a snapshot".to_owned()))
+            (!gone).then(|| Err("trailing data after the snapshot".to_owned()))
         }
         Err(_) if gone => None,
         Err(why) => Some(Err(why.to_string())),
     }
 }
 
-/// Whether a snapshot holds what its message says.
+/// Checks that a snapshot's content matches its declared metadata.
 fn check(snapshot: &Snapshot, machine: &Machine) -> Result<(), String> {
     let (said, held) = (snapshot.position, machine.applied());
     if said != held {
-        return Err(format!("it is said to end at {said}, and ends at {held}"));
+        return Err(format!("the snapshot declares position {said} but ends at {held}"));
     }
     let held = configuration(machine.members());
-    if snapshot.configuration == held { Ok(()) } else { Err("its members are not those that are said".to_owned()) }
+    if snapshot.configuration == held { Ok(()) } else { Err("the snapshot's membership differs from the declared one".to_owned()) }
 }
 
 fn configuration<'a>(members: impl Iterator<Item = &'a Member>) -> Configuration {
@@ -168,21 +167,21 @@ fn configuration<'a>(members: impl Iterator<Item = &'a Member>) -> Configuration
 }
 
 impl SnapshotTransfers {
-    /// Whether a snapshot that is made now would be of a cluster with this member. One that was just added is not in the data file yet.
+    /// Returns whether a snapshot taken now would include `member`. A newly added member is not in the data file yet.
     pub(crate) async fn knows(&self, member: NodeId) -> bool {
         let file = self.file();
         let known = move || file.stream().is_ok_and(|stream| stream.head().members.iter().any(|known| known.id == member.0));
         spawn_blocking(known).await.unwrap_or(false)
     }
 
-    /// Opens the newest snapshot; the reason if there is none that can be read.
+    /// Opens the latest snapshot for sending.
     pub(crate) async fn open(&self) -> Result<OutgoingSnapshot, String> {
         let file = self.file();
         spawn_blocking(move || open(&file)).await.map_err(|error| error.to_string())?
     }
 }
 
-/// A snapshot of what the data file holds now. As long as it is on its way, the file keeps what it refers to.
+/// Streams a snapshot of the data file's current state. The data that it references stays pinned until the transfer ends.
 fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
     let mut stream = file.stream().map_err(|error| error.to_string())?;
     let head = stream.head();
@@ -207,7 +206,7 @@ fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
 }
 
 impl SnapshotTransfers {
-    /// The newest snapshot, as a Go member takes it.
+    /// Opens the latest snapshot in the format that Go members expect.
     pub(crate) async fn open_for_go(&self) -> Result<OutgoingSnapshot, String> {
         let mut file = self.export().await.map_err(|why| why.to_string())?;
         let cluster = file.cluster().clone();
@@ -228,9 +227,9 @@ impl SnapshotTransfers {
         Ok(OutgoingSnapshot { snapshot, format: SnapshotFormat::Go(cluster), pieces })
     }
 
-    /// A snapshot of what the data file holds now.
+    /// Exports the data file's current state as a bbolt snapshot.
     pub(crate) async fn export(&self) -> Result<BoltSnapshotReader, ExportError> {
-        let turn = self.exporting.clone().acquire_owned().await.expect("never closed");
+        let turn = self.exporting.clone().acquire_owned().await.expect("semaphore is never closed");
         bolt_snapshot::export(self.file(), turn, bolt_snapshot::PATIENCE).await
     }
 }
@@ -244,16 +243,16 @@ mod tests {
     use std::path::Path;
     use storage::{Disk, Identity, LogOptions};
 
-    /// Of a new member.
+    /// Creates the snapshot transfers of a new member.
     fn snapshotting(folder: &Path) -> SnapshotTransfers {
         let opened = open_keyspace(Disk::real(folder), LogOptions::default(), DataFileCacheSizes::default());
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("expected an empty data directory") };
         let identity = Identity::of(1, NodeId(2));
         let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
         SnapshotTransfers::new(store.folder, store.machine.values().file().clone())
     }
 
-    /// A snapshot of nothing, sent whole.
+    /// Receives a complete snapshot of an empty keyspace.
     async fn arrive(snapshotting: &SnapshotTransfers) -> Result<IncomingSnapshotPermit, String> {
         let empty = Snapshot { position: Position::ZERO, configuration: Configuration::default() };
         let mut machine = Keyspace::<MemoryValues>::new();
@@ -273,7 +272,7 @@ mod tests {
         let snapshotting = snapshotting(folder.path());
 
         let turn = arrive(&snapshotting).await.unwrap();
-        assert_eq!(arrive(&snapshotting).await.unwrap_err(), "another one is arriving");
+        assert_eq!(arrive(&snapshotting).await.unwrap_err(), "another snapshot is being received");
         assert!(snapshotting.take_arrived().is_some());
         drop(turn);
         // This snapshot is never announced to the protocol. It must not block the next one.

@@ -1,13 +1,13 @@
-//! The client port for one caller. Each request is authorized against the caller's identity.
+//! The per-call context. Each request is authorized against the caller's identity.
 //!
 //! ```text
-//!   token, in the call's metadata ──┐
-//!   name, in its extensions ────────┴─▶ CallerIdentity ──▶ in the header of an entry, or beside a query ──▶ keyspace: judge
+//!   token (metadata) ───────────────┐
+//!   certificate name (extensions) ──┴─▶ CallerIdentity ──▶ entry header or query ──▶ permission check in keyspace
 //! ```
 //!
-//! While rights are not judged (`auth disable`), none of this is looked at.
+//! Credentials are ignored while auth is disabled.
 //!
-//! Rare branches are boxed: a future is as large as its largest branch, and every call moves and keeps all of it.
+//! Rare branches are boxed: a future is as large as its largest branch, and every call pays to move and store it.
 
 use super::context::{ClientServiceContext, known};
 use crate::auth::TokenLookup;
@@ -23,7 +23,7 @@ use std::sync::Arc;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Status};
 
-/// The metadata in which clients bring their token: Go's, and that of plain HTTP.
+/// Metadata keys for the auth token: one for Go clients, one for plain HTTP.
 pub(super) const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 
 /// The unverified credentials that a call carries.
@@ -36,7 +36,7 @@ struct Credentials {
 /// The identity of the caller.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct CallerIdentity {
-    /// His name; empty: he did not say.
+    /// The user name. Empty for an anonymous caller.
     pub(super) user: Bytes,
     /// See [`Query::By`].
     pub(super) revision: Option<u64>,
@@ -52,7 +52,7 @@ impl CallerIdentity {
     }
 }
 
-/// The client port together with the caller's credentials.
+/// The shared service context plus the caller's credentials.
 #[derive(Clone)]
 pub(crate) struct ContextWithCredentials {
     port: Arc<ClientServiceContext>,
@@ -68,7 +68,6 @@ impl Deref for ContextWithCredentials {
 }
 
 impl ContextWithCredentials {
-    /// The port for the caller of this request.
     pub(super) fn of<T>(port: &Arc<ClientServiceContext>, request: &Request<T>) -> ContextWithCredentials {
         ContextWithCredentials::from_call(port, request.metadata(), request.extensions())
     }
@@ -80,18 +79,18 @@ impl ContextWithCredentials {
         ContextWithCredentials { port: port.clone(), credentials: Credentials { token, name } }
     }
 
-    /// Who calls; `None` while that does not matter.
+    /// Resolves the caller's identity. Returns `None` if auth is disabled.
     pub(super) async fn identify(&self) -> Result<Option<CallerIdentity>, Status> {
         if let Err(TokenLookup::Unknown { after }) = self.look()
             && after >= self.board.status().applied.index
         {
-            // Another member gave the token, and was ahead of this one.
+            // The token may have been issued by a member that is further ahead. Catch up first.
             Box::pin(self.port.confirm(0)).await?;
         }
         self.look().map_err(|_| known(KnownError::InvalidAuthToken))
     }
 
-    /// The same, as far as this member knows now. The error says what became of the token.
+    /// Like [`Self::identify`], but uses only local state. The error is the result of the token lookup.
     pub(super) fn look(&self) -> Result<Option<CallerIdentity>, TokenLookup> {
         if !self.logins.are_needed() {
             return Ok(None);
@@ -108,12 +107,12 @@ impl ContextWithCredentials {
         }))
     }
 
-    /// Asks the replica, which judges it.
+    /// Submits an operation as the caller. The replica checks the permissions.
     pub(super) async fn ask(&self, what: Operation) -> Result<Answer, Status> {
         self.ask_for_much(what).await.map(|(answer, _)| answer)
     }
 
-    /// The same; the answer counts for as long as what comes with it is held.
+    /// Like [`Self::submit`], and also returns the response's memory reservation.
     pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerReservation), Status> {
         match what {
             Operation::Write(command) => self.write(command, None).await,
@@ -123,7 +122,7 @@ impl ContextWithCredentials {
         }
     }
 
-    /// Has a command carried out, in the caller's name. One that may read spans needs `view`: see [`super::reads::deferred`].
+    /// Executes a command as the caller. A command that may read key ranges needs `view`: see [`super::reads::deferred`].
     pub(super) async fn write(&self, command: Command, view: Option<ViewSender>) -> Result<(Answer, AnswerReservation), Status> {
         let command = if self.logins.are_needed() { Box::pin(self.check_and_sign(command)).await? } else { command };
         let what = match view {
@@ -133,12 +132,12 @@ impl ContextWithCredentials {
         self.port.ask_for_much(what).await
     }
 
-    /// Asks the state that all agree on, or the one here.
+    /// Runs a serializable or linearizable query as the caller.
     pub(super) async fn read(&self, query: Query, here: bool) -> Result<Answer, Status> {
         self.read_much(query, here).await.map(|(answer, _)| answer)
     }
 
-    /// The same; the answer counts for as long as what comes with it is held.
+    /// Like [`Self::read`], and also returns the response's memory reservation.
     pub(super) async fn read_much(&self, query: Query, here: bool) -> Result<(Answer, AnswerReservation), Status> {
         let query = self.signed_query(query).await?;
         let is_signed = matches!(query, Query::By { .. });
@@ -149,7 +148,7 @@ impl ContextWithCredentials {
         Ok(answer)
     }
 
-    /// Answers a query about keys on this thread, from the state here. `None`: it is not quick.
+    /// Runs a key query on the current thread against local state. Returns `None` if it is too expensive.
     pub(super) async fn read_quickly(&self, query: &Query) -> Result<Option<(Answer, AnswerReservation)>, Status> {
         if let Some(CallerIdentity { user, revision }) = self.identify().await? {
             return self.port.read_quickly(&Query::By { user, revision, query: Box::new(query.clone()) }).await;
@@ -159,7 +158,7 @@ impl ContextWithCredentials {
         Ok(answer)
     }
 
-    /// A query with who asks, if that matters.
+    /// Attaches the caller's identity to a query if auth is enabled.
     pub(super) async fn signed_query(&self, query: Query) -> Result<Query, Status> {
         Ok(match self.identify().await? {
             Some(CallerIdentity { user, revision }) => Query::By { user, revision, query: Box::new(query) },
@@ -167,8 +166,8 @@ impl ContextWithCredentials {
         })
     }
 
-    /// A query that did not say who asks may have been answered from a state in which rights are judged, which this member did not know
-    /// yet. A client with a token asks again by itself.
+    /// Rejects the result of a query that carried no identity if auth has been enabled in the meantime: the query may have read
+    /// state that requires permissions. A client with a token retries automatically.
     pub(super) async fn refuse_if_judged(&self) -> Result<(), Status> {
         match self.identify().await? {
             None => Ok(()),
@@ -176,7 +175,7 @@ impl ContextWithCredentials {
         }
     }
 
-    /// Adds the caller to a command. If members might disagree about its permissions, they are checked here first.
+    /// Attaches the caller's identity to a command. If members might disagree about its permissions, checks them locally first.
     async fn check_and_sign(&self, command: Command) -> Result<Command, Status> {
         if self.logins.is_alarmed() || command.is_judged_differently() {
             self.require(PermissionQuery::Write(Box::new(command.clone()))).await?;
@@ -190,7 +189,7 @@ impl ContextWithCredentials {
         })
     }
 
-    /// Whether the caller has a right, as far as this member knows.
+    /// Checks a permission against this member's state.
     pub(super) async fn require(&self, right: PermissionQuery) -> Result<(), Status> {
         match self.identify().await? {
             None => Ok(()),
@@ -207,7 +206,7 @@ impl ContextWithCredentials {
                     Ok(_) => return Ok(()),
                     Err(refused) => refused,
                 };
-                // Another member may have acknowledged that he got the right, and this one not know it yet.
+                // Another member may have acknowledged a grant that is not yet applied locally. Catch up and check again.
                 if self.port.confirm(0).await.is_err() {
                     return Err(refused);
                 }

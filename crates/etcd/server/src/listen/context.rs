@@ -1,4 +1,4 @@
-//! Shared state and helpers for answering clients.
+//! Shared state and helpers for client request handlers.
 
 use super::limits::responses::ClientBudgets;
 use crate::auth::{Authenticator, PasswordWorkers};
@@ -26,7 +26,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-/// The metadata in which a client says which version it is, and that it wants no answer from a member without a leader.
+/// Metadata keys for the client's API version and its require-leader flag.
 pub(super) const API_VERSION: &str = "client-api-version";
 pub(super) const HAS_LEADER: &str = "hasleader";
 
@@ -69,10 +69,10 @@ pub(crate) struct ClientServiceDependencies {
     pub(crate) logins: Arc<Authenticator>,
 }
 
-/// Which members may answer a request.
+/// Which members may serve a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum VoterRequirement {
-    /// A member that votes.
+    /// Voting members only.
     Voter,
     /// Any member.
     Anyone,
@@ -118,7 +118,7 @@ impl ClientServiceContext {
         }
     }
 
-    /// Whether there is room for so many bytes more; if not, the alarm is raised, too (etcd: quotaAlarmer).
+    /// Checks that `bytes` more fit in the storage quota. If not, raises the NOSPACE alarm (etcd: quotaAlarmer).
     pub(super) async fn afford(&self, bytes: u64) -> Result<(), Status> {
         if self.quota.affords(bytes) {
             return Ok(());
@@ -127,7 +127,7 @@ impl ClientServiceContext {
         Err(refused(KeyspaceError::NoSpace))
     }
 
-    /// Whether this member may answer a request with this metadata (etcd's unary interceptor).
+    /// Checks that this member may serve a unary request (etcd's unary interceptor).
     pub(super) fn admit(&self, metadata: &MetadataMap, by: VoterRequirement) -> Result<(), Status> {
         if self.admitted(metadata, by, "unary")? && self.board.term_and_role().leader.is_none() {
             return Err(known(KnownError::NoLeader));
@@ -135,12 +135,13 @@ impl ClientServiceContext {
         Ok(())
     }
 
-    /// Whether this member may serve a stream that was opened with this metadata, and whether its client wants it to end when there
-    /// has been no leader for a while (etcd's stream interceptor).
+    /// Checks that this member may serve a stream (etcd's stream interceptor). Returns whether the client requires a leader, in
+    /// which case the stream ends after a prolonged leader loss.
     ///
-    /// etcd refuses such a stream whenever there is no leader. Its followers do not notice for a second that theirs has died, and
-    /// by then the streams that it had are open elsewhere; ours notice at once, just when all of those arrive. A client cancels a
-    /// watch permanently on a "no leader" error, so new streams wait for a leader as long as open ones do.
+    /// etcd rejects such a stream whenever there is no leader. Its followers take a second to detect a dead leader, and by then
+    /// that leader's clients have reopened their streams elsewhere. Our followers detect it immediately, just as those clients
+    /// reconnect. A client cancels a watch permanently on a "no leader" error, so new streams get the same grace period as open
+    /// ones.
     pub(super) fn admit_stream(&self, metadata: &MetadataMap) -> Result<bool, Status> {
         let needs_leader = self.admitted(metadata, VoterRequirement::Voter, "stream")?;
         if needs_leader && is_abandoned(self) {
@@ -156,13 +157,13 @@ impl ClientServiceContext {
         if needs_leader && is_abandoned(self) { Err(known(KnownError::NoLeader)) } else { Ok(()) }
     }
 
-    /// Whether this member may begin a stream of answers that ends by itself: a snapshot, or a range in pieces.
+    /// Checks that this member may serve a finite response stream: a snapshot or a chunked range.
     pub(super) fn admit_answers(&self, metadata: &MetadataMap, by: VoterRequirement) -> Result<(), Status> {
         let needs_leader = self.admitted(metadata, by, "stream")?;
         if needs_leader && is_abandoned(self) { Err(known(KnownError::NoLeader)) } else { Ok(()) }
     }
 
-    /// Whether a request that may be answered here needs a leader.
+    /// Rejects a voter-only request on a learner, and records metrics. Returns whether the request requires a leader.
     fn admitted(&self, metadata: &MetadataMap, by: VoterRequirement, kind: &'static str) -> Result<bool, Status> {
         if by == VoterRequirement::Voter && matches!(self.board.term_and_role().role, Role::Learner { .. }) {
             return Err(known(KnownError::NotSupportedForLearner));
@@ -172,14 +173,14 @@ impl ClientServiceContext {
         Ok(said(HAS_LEADER) == Some("true"))
     }
 
-    /// Opens a stream of watches.
+    /// Opens a watch stream.
     pub(super) fn open_watch(&self) -> Result<(StreamId, UnboundedReceiver<MessageToWatchStream>), Status> {
-        /// About what it takes while the replica has not heard of it.
+        /// Approximate memory of a stream until the replica registers it.
         const BYTES: usize = 4 << 10;
         Ok(self.watches.open(self.handle.place(BYTES).map_err(|why| no_answer(why, true))?))
     }
 
-    /// The header of an answer that is given now.
+    /// A response header with the current term.
     pub(super) fn header(&self) -> ResponseHeaderWithoutRevision {
         ResponseHeaderWithoutRevision {
             cluster_id: self.cluster,
@@ -188,12 +189,12 @@ impl ClientServiceContext {
         }
     }
 
-    /// Asks the replica.
+    /// Submits an operation to the replica.
     pub(super) async fn ask(&self, what: Operation) -> Result<Answer, Status> {
         self.ask_for_much(what).await.map(|(answer, _)| answer)
     }
 
-    /// The same; the answer counts for as long as what comes with it is held.
+    /// Like [`Self::submit`], and also returns the response's memory reservation.
     pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerReservation), Status> {
         let read = matches!(what, Operation::Read(_) | Operation::ReadHere(_));
         match self.handle.ask_for_much(what).await {
@@ -203,30 +204,30 @@ impl ClientServiceContext {
         }
     }
 
-    /// Returns once a quorum has confirmed what is applied here: whatever is read here from now on is no older than the call. Meanwhile
-    /// the caller holds a query of so many bytes.
+    /// Waits until a quorum-confirmed read index is applied, which makes subsequent local reads linearizable. `bytes` is the size
+    /// of the query that the caller holds while waiting.
     pub(super) async fn confirm(&self, bytes: usize) -> Result<(), Status> {
         self.handle.confirm(bytes).await.map_err(|why| no_answer(why, true))
     }
 
-    /// Asks the replica's own thread for the state that all agree on, or the one here.
+    /// Runs a serializable or linearizable query on the replica thread.
     pub(super) async fn read(&self, query: Query, here: bool) -> Result<Answer, Status> {
         self.ask(if here { Operation::ReadHere(query) } else { Operation::Read(query) }).await
     }
 }
 
-/// The error that a client gets instead of an answer.
+/// Converts a replica failure to a gRPC status.
 pub(super) fn no_answer(why: NoAnswer, read: bool) -> Status {
     known(match why {
         NoAnswer::Stopped => KnownError::Stopped,
         NoAnswer::Refused(refusal) => match refusal {
             Refusal::TooManyRequests => KnownError::TooManyRequests,
-            // Nothing was changed by a read, so clients may ask again, and etcd's text tells them so.
+            // A read is safe to retry, which this etcd error tells the client.
             Refusal::LeaderChanged if read => KnownError::LeaderChanged,
             Refusal::LeaderChanged => KnownError::TimeoutDueToLeaderFail,
             Refusal::ConnectionLost => KnownError::TimeoutDueToConnectionLost,
             Refusal::TimedOut => KnownError::Timeout,
-            // As Go's member, which waits for a leader until the call's own time is over: clients then ask again.
+            // Go etcd waits for a leader until the call's deadline, after which clients retry. Return the same error.
             Refusal::NeverSent => return Status::deadline_exceeded("context deadline exceeded"),
             Refusal::NotLeader => KnownError::NotLeader,
             Refusal::BadTransferee => KnownError::BadLeaderTransferee,
@@ -234,19 +235,19 @@ pub(super) fn no_answer(why: NoAnswer, read: bool) -> Status {
     })
 }
 
-/// An error that etcd's clients know.
+/// Converts a well-known etcd error to a gRPC status.
 pub(super) fn known(known: KnownError) -> Status {
     ClientError::from(known).into()
 }
 
-/// An error of the state machine.
+/// Converts a state machine error to a gRPC status.
 pub(super) fn refused(error: KeyspaceError) -> Status {
     ClientError::from(error).into()
 }
 
-/// The state machine returned the wrong kind of answer. This is a bug, and the client gets an internal error.
+/// The internal error for a state machine response of the wrong type, which indicates a bug.
 pub(super) fn mixed_up(answer: &Answer) -> Status {
-    Status::internal(format!("quorate: an answer of another kind than was asked for: {answer:?}"))
+    Status::internal(format!("quorate: unexpected response type: {answer:?}"))
 }
 
 /// Whether the member has been without a leader for too long to serve streams that require one.

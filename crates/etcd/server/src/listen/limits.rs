@@ -12,12 +12,12 @@ pub(super) fn too_many() -> Status {
     ClientError::from(KnownError::TooManyRequests).into()
 }
 
-/// gRPC has four bytes for a message's length.
+/// The error for a response that overflows gRPC's 32-bit length prefix.
 pub(super) fn too_long() -> Status {
-    Status::resource_exhausted("grpc: an answer has at most 4 GiB; ask with a limit, or use RangeStream")
+    Status::resource_exhausted("grpc: response exceeds 4 GiB; set a limit or use RangeStream")
 }
 
-/// Checks the size of a request message. The error is that of Go's gRPC.
+/// Checks the size of a request message. The error matches Go's gRPC.
 pub(super) fn check_message_size(bytes: usize, limit: usize) -> Result<(), Status> {
     if bytes > limit {
         return Err(Status::resource_exhausted(format!("grpc: received message larger than max ({bytes} vs. {limit})")));

@@ -1,7 +1,7 @@
-//! Reads of keys. They are answered from the published view. The replica's thread is asked only for a read index, or waited for
-//! while the view is withdrawn.
+//! Serves key reads from the published view. The replica thread is involved only for a read index, or while the view is
+//! withdrawn.
 //!
-//! A quick read is answered on its connection's thread. Any other goes to a worker, so quick ones never wait behind it.
+//! Cheap reads run inline on the connection's thread. All others go to a worker, so they never delay the cheap ones.
 
 pub(super) mod deferred;
 mod encoding;
@@ -22,11 +22,11 @@ use std::sync::Arc;
 use std::time::Instant;
 use tonic::Status;
 
-/// A smaller answer is not counted before it waits for its client.
+/// Minimum size of a response that is charged up front. Smaller ones are charged only once they block on the client.
 const COUNTED_BYTES: usize = 4 << 10;
 
 impl ClientServiceContext {
-    /// Answers a query: serializable if `here`, otherwise linearizable. The answer counts as unread until its `AnswerReservation` is dropped.
+    /// Runs a serializable or linearizable query. The response counts as unread until its reservation is dropped.
     pub(super) async fn read_much(&self, query: Query, here: bool) -> Result<(Answer, AnswerReservation), Status> {
         if !query.is_about_keys() {
             return self.ask_for_much(if here { Operation::ReadHere(query) } else { Operation::Read(query) }).await;
@@ -45,7 +45,7 @@ impl ClientServiceContext {
         .await
     }
 
-    /// Answers a query about keys on this thread, from this member's state. `None`: it is not quick.
+    /// Runs a key query on the current thread against local state. Returns `None` if it is too expensive.
     pub(super) async fn read_quickly(&self, query: &Query) -> Result<Option<(Answer, AnswerReservation)>, Status> {
         let view = self.view().await?;
         if self.meter.unsent.is_full() {
@@ -54,7 +54,8 @@ impl ClientServiceContext {
         view.read_quickly(query).map(|read| checked_and_reserved(&view, read, &self.meter.unsent)).transpose()
     }
 
-    /// Has a worker read a view, for a query of so many bytes: unless too many wait, it has waited too long, or clients leave too much unread.
+    /// Runs `read` on a worker. `bytes` is the size of the query. Fails if the queue is full, the request times out in the queue,
+    /// or too much response data is unread.
     pub(super) async fn read_on_worker<T: Send + 'static>(
         &self,
         pool: &WorkerThreadPool,
@@ -74,13 +75,13 @@ impl ClientServiceContext {
         pool.run(job).await
     }
 
-    /// The keys as they are here: no older than anything that this member has told.
+    /// Returns a view of the local keyspace that is at least as recent as any response this member has sent.
     pub(super) async fn view(&self) -> Result<BorrowedView, Status> {
         loop {
             if let Some(view) = self.views.get() {
                 return Ok(view);
             }
-            // It was withdrawn for a turn. The next turn leaves it.
+            // The view is withdrawn for one loop iteration. The next iteration publishes it again.
             Box::pin(self.read(Query::Status, true)).await?;
         }
     }
@@ -96,7 +97,8 @@ fn checked_and_reserved(
     Ok((answer, if bytes < COUNTED_BYTES { AnswerReservation::none() } else { AnswerReservation::of(unsent, bytes) }))
 }
 
-/// What was read from a data file that cannot be read must not leave this member. The replica's next turn stops it.
+/// Discards the result if reading the data file failed, so that bad data never reaches a client. The replica stops the member in
+/// its next iteration.
 pub(super) fn checked<T>(view: &ReadView, read: Result<T, KeyspaceError>) -> Result<T, Status> {
     if view.is_whole() { read.map_err(refused) } else { Err(known(KnownError::Stopped)) }
 }

@@ -67,7 +67,7 @@ pub(crate) struct Services {
     health: Arc<HealthService>,
     pub(super) methods: MethodTable,
     pub(super) request_budget: RequestBudget,
-    /// As many calls of the JSON gateway go on at a time as of one client's connection: in etcd they share one (`--max-concurrent-streams`).
+    /// Limits concurrent JSON gateway calls to `--max-concurrent-streams`, because in etcd they share one connection.
     pub(super) gateway_calls: Arc<Semaphore>,
 }
 
@@ -142,7 +142,7 @@ impl Services {
         let (reservation, mut share) = (streams.reserve(STREAM_BYTES)?, None);
         request.extensions_mut().insert(streams.clone());
         if method.name.is_stream() {
-            // Each message counts until the last slice of it is dropped.
+            // Each message is charged until its last slice is dropped.
             let (budget, method) = (self.request_budget.clone(), method.clone());
             let admit = move |message: Bytes| {
                 Ok(match admit_message(&budget, &method, &message, false)? {
@@ -152,7 +152,7 @@ impl Services {
             };
             request = request.map(|messages| messages.map(move |message| message.and_then(&admit)).boxed());
         } else {
-            // The only message counts until the call ends, because handlers keep copies of its fields.
+            // The single request message is charged until the call ends, because handlers keep copies of its fields.
             let message = request.get_mut().next().await.ok_or_else(missing_message)??;
             share = admit_message(&self.request_budget, method, &message, false)?;
             *request.get_mut() = Box::pin(stream::iter([Ok(message)]));

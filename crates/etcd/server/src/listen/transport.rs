@@ -35,7 +35,7 @@ pub(super) enum ClientPortApis {
     MetricsOnly,
 }
 
-/// A request of HTTP/1.1 with the body that requests have here.
+/// Converts hyper's HTTP/1.1 request body to the common body type.
 fn boxed(request: Request<Incoming>) -> Request<Body> {
     request.map(|body| Body::new(body.map_err(|broken| Status::cancelled(broken.to_string()))))
 }

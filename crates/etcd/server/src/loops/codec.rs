@@ -21,7 +21,7 @@ pub(crate) struct EtcdCodec {
 }
 
 impl EtcdCodec {
-    /// For a member that starts so long after 1970.
+    /// `since_epoch` is the member's start time relative to the Unix epoch.
     pub(crate) fn new(me: NodeId, since_1970: Duration, has_legacy_peer: Arc<AtomicBool>) -> EtcdCodec {
         EtcdCodec { ids: RequestIdGenerator::new(me, since_1970), has_legacy_peer }
     }
@@ -40,7 +40,7 @@ impl replica::Codec for EtcdCodec {
 
     fn encode_request(&self, id: RequestId, request: &Command) -> Bytes {
         let encode = if self.has_legacy_peer.load(Ordering::Relaxed) { codec::encode_legacy } else { codec::encode };
-        // etcd's ids have 64 bits, and `id` made this one.
+        // The cast is lossless: `Self::id` generates 64-bit ids, as etcd does.
         encode(id.0 as u64, request)
     }
 
@@ -51,16 +51,16 @@ impl replica::Codec for EtcdCodec {
     fn decode_request(&self, kind: EntryKind, data: &Bytes) -> Result<(RequestId, Command), Undecodable> {
         let decoded = codec::decode_data(kind, data).map_err(|why| Undecodable(why.to_string()))?;
         match decoded {
-            // A Go member of 3.6 may ask through the log for what changes nothing, such as whether it could be downgraded:
-            // the entry is that request as it came ([`Self::encode`]), and is passed over when it is applied.
+            // A Go 3.6 member may propose a request that changes nothing, such as a downgrade validation. It is appended
+            // unchanged ([`Self::encode`]) and skipped on apply.
             codec::DecodedEntry { id: Some(id), command } => {
-                Ok((RequestId(id.into()), command.unwrap_or_else(|| Command::Unsupported("what changes nothing".to_owned()))))
+                Ok((RequestId(id.into()), command.unwrap_or_else(|| Command::Unsupported("no-op request".to_owned()))))
             }
-            codec::DecodedEntry { id: None, .. } => Err(Undecodable("a request without an id".to_owned())),
+            codec::DecodedEntry { id: None, .. } => Err(Undecodable("request has no id".to_owned())),
         }
     }
 
-    /// A request is its own command. What another member forwarded goes into the log as it came.
+    /// Requests and commands share one encoding, so a forwarded request is appended unchanged.
     fn encode(&self, _: RequestId, _: &Command, request: Bytes) -> Bytes {
         request
     }

@@ -6,24 +6,24 @@ use consensus::NodeId;
 use replica::{ProtocolCommand, ProtocolReport};
 use storage::DurablePosition;
 
-/// A message from the replica's loop to the protocol's.
+/// A message from the replica loop to the protocol loop.
 pub(crate) enum MessageFromReplica {
     /// See [`ProtocolCommand`].
     Command(ProtocolCommand),
-    /// The data file holds this. It comes before each [`ProtocolCommand::Durable`].
+    /// The data file's durable position. Sent before each [`ProtocolCommand::Durable`].
     Flushed(Option<DurablePosition>),
-    /// These are the members, and those were removed, as of this index.
+    /// The membership and the removed members as of `index`.
     Members { cluster: StoredMemberList, removed: Vec<NodeId>, index: u64 },
-    /// Whether the data file lags so far behind that peers' messages are not read.
+    /// Whether the data file lags far enough that the loop must stop reading peer messages.
     DataFileLags(bool),
 }
 
-/// A message from the protocol's loop to the replica's.
+/// A message from the protocol loop to the replica loop.
 pub(crate) enum MessageFromProtocol {
     /// See [`ProtocolReport`].
     Report(ProtocolReport),
     /// See [`DataEvent`].
     Data(DataEvent),
-    /// A link to a peer stands. See [`etcd_member::PeerKinds::on_connected`].
+    /// A peer connected. See [`etcd_member::PeerKinds::on_connected`].
     Connected { peer: NodeId, incarnation: u64 },
 }

@@ -1,4 +1,4 @@
-//! Requests that are waiting for the member's answer.
+//! Client requests that are awaiting a response.
 
 use crate::metrics::Metrics;
 use crate::shared::handle::RequestOutcome;
@@ -11,10 +11,9 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::oneshot;
 
-/// All pending requests.
 pub(crate) struct PendingRequests {
     requests: HashMap<RequestToken, PendingRequest>,
-    /// Answers of this turn.
+    /// Responses produced in this iteration and not yet sent.
     made: Vec<(oneshot::Sender<RequestOutcome>, RequestOutcome)>,
     last: u64,
     unsent: UnreadAnswers,
@@ -28,16 +27,16 @@ struct PendingRequest {
     view: Option<ViewSender>,
 }
 
-/// The source of an answer, for metrics.
+/// How a request is served.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RequestKindForMetrics {
-    /// The log takes it.
+    /// Proposed through the log.
     Log,
-    /// The quorum confirms it.
+    /// A read confirmed by a quorum.
     Quorum,
-    /// Nobody else is asked.
+    /// Served locally.
     Member,
-    /// A checksum, for which it was asked then.
+    /// A checksum request, with its start time.
     Checksum(Instant),
 }
 
@@ -59,24 +58,24 @@ impl PendingRequests {
         token
     }
 
-    /// Whether the client is still there.
+    /// Returns whether the client is still waiting for the response.
     pub(crate) fn is_there(&self, token: RequestToken) -> bool {
         self.requests.get(&token).is_some_and(|request| !request.answer.is_closed())
     }
 
-    /// Notes where the view goes if the request's answer is deferred.
+    /// Registers the channel that receives the read view if the response is deferred.
     pub(crate) fn await_view(&mut self, token: RequestToken, sender: ViewSender) {
-        self.requests.get_mut(&token).expect("it is pending").view = Some(sender);
+        self.requests.get_mut(&token).expect("request is pending").view = Some(sender);
     }
 
-    /// Sends the view for a deferred answer, unless one was sent.
+    /// Sends the read view for a deferred response, at most once.
     pub(crate) fn send_view(&mut self, token: RequestToken, view: ReadView) {
         if let Some(sender) = self.requests.get_mut(&token).and_then(|request| request.view.take()) {
             let _ = sender.send(Arc::new(view));
         }
     }
 
-    /// The answer waits for [`PendingRequests::release`].
+    /// Queues the response until [`PendingRequests::release`].
     pub(crate) fn answer(&mut self, token: RequestToken, outcome: RequestOutcome) {
         let Some(PendingRequest { answer, held, by, .. }) = self.requests.remove(&token) else { return };
         match (&outcome, by) {
@@ -89,17 +88,17 @@ impl PendingRequests {
             }
             _ => {}
         }
-        // It counts before the next ones are made.
+        // Account for this response's size before any more responses are built.
         if let RequestOutcome::Applied(_, Ok(answer)) | RequestOutcome::Read(_, Ok(answer)) = &outcome {
             held.count(&self.unsent, answer.bytes());
         }
         self.made.push((answer, outcome));
     }
 
-    /// Sends the answers of this turn.
+    /// Sends the responses queued in this iteration.
     pub(crate) fn release(&mut self) {
         for (answer, outcome) in self.made.drain(..) {
-            // A client that has gone away needs no answer.
+            // The client may have disconnected.
             let _ = answer.send(outcome);
         }
     }

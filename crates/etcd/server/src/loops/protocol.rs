@@ -1,7 +1,6 @@
-//! The protocol's event loop: the log, the links to peers, heartbeats and votes. It never waits for the [replica](super::replica).
+//! The protocol's event loop: the log, peer connections, heartbeats and votes. It never waits for the [replica](super::replica).
 //!
-//! Everything that is ready is handled before anything is carried out, so that what goes to one peer, and what goes to the log,
-//! goes together.
+//! All ready inputs are handled before any effect is executed, which batches WAL writes and the messages to each peer.
 
 use super::messages::{MessageFromProtocol, MessageFromReplica};
 use super::types::{ProtocolEffect, ProtocolRunner};
@@ -30,13 +29,11 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
-/// How long a peer that could not be sent a snapshot waits for the next attempt.
+/// Delay before retrying a failed snapshot transfer.
 const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 
-/// The inputs of the protocol's loop.
 pub(crate) type ProtocolInputs = ProtocolInputQueues<PeerEvent, DiskThreadsEvent, MessageFromReplica>;
 
-/// The outputs of the protocol's loop.
 pub(crate) struct ProtocolOutputs {
     pub(crate) me: NodeId,
     pub(crate) replica: mpsc::UnboundedSender<MessageFromProtocol>,
@@ -44,26 +41,25 @@ pub(crate) struct ProtocolOutputs {
     pub(crate) log: Sender<LogCommand>,
     pub(crate) reads: Sender<ReadCommand>,
     pub(crate) snapshotting: Arc<SnapshotTransfers>,
-    /// For what this loop starts itself and hears of later.
+    /// Used by tasks that this loop spawns to report back to it.
     pub(crate) peers: mpsc::UnboundedSender<PeerEvent>,
     pub(crate) board: StatusBoard,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) journal: DecisionLogger,
 }
 
-/// The loop that runs the protocol.
 pub(crate) struct ProtocolLoop {
     protocol: ProtocolRunner,
     clock: Clock,
-    /// When this turn began.
+    /// Start time of the current iteration.
     now: Instant,
     outputs: ProtocolOutputs,
-    /// Held until what the protocol says to a snapshot that arrived was carried out.
+    /// Held until the protocol's effects for a received snapshot have been executed.
     arrived: Option<IncomingSnapshotPermit>,
-    /// The newest proof of what the data file holds, for the log that is to be cut.
+    /// The data file's latest durable position, required to compact the log.
     flushed: Option<DurablePosition>,
     data_file_lags: bool,
-    /// Who led when the log last said so.
+    /// The most recently logged leader.
     leader: Option<NodeId>,
     effects: Vec<ProtocolEffect>,
 }
@@ -90,10 +86,10 @@ impl ProtocolLoop {
         let mut batch = ProtocolInputBatch::default();
         loop {
             timer.set(self.protocol.deadline());
-            // What peers send waits outside while the machine or its file lags too far behind: it would end up in memory.
+            // Stop reading peer messages while the state machine or the data file lags too far, or they would pile up in memory.
             let listens = !self.data_file_lags && !self.protocol.is_full();
             inputs.fill(&mut batch, &mut timer, listens).await;
-            // All that was gathered happens at once.
+            // The whole batch shares one timestamp.
             self.now = self.clock.now();
             if let Some((event, text)) = wall_watch.look(self.now, wall()) {
                 self.outputs.journal.record(event, text);
@@ -121,7 +117,7 @@ impl ProtocolLoop {
         if batch.timeout && self.protocol.deadline() <= self.now {
             self.handle(Input::Timeout);
         }
-        // Before the replica is told anything: a client that it answers must find a status that is no older.
+        // Publish before reporting to the replica, so that a client never sees a status older than its response.
         self.note_learners();
         let raft = self.protocol.consensus();
         let own = (self.outputs.me, raft.last().index);
@@ -137,7 +133,7 @@ impl ProtocolLoop {
         match event {
             DiskThreadsEvent::Persisted(ticket) => self.handle(Input::Persisted { ticket }),
             DiskThreadsEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
-            // It goes this way so that it comes after the reports of earlier turns.
+            // Routed through this loop to order it after the reports of earlier iterations.
             DiskThreadsEvent::Data(event) => self.tell_replica(MessageFromProtocol::Data(event)),
             DiskThreadsEvent::Failed(stop) => return Err(stop),
         }
@@ -162,19 +158,19 @@ impl ProtocolLoop {
                 self.outputs.metrics.peer_disconnected(me, peer);
                 if how == LinkLoss::Refused {
                     let event = Event::PeerDown { peer: peer.to_string() };
-                    self.outputs.journal.record_throttled(event, &format!("misses {peer}: no process listens there any more"));
+                    self.outputs.journal.record_throttled(event, &format!("peer {peer} is down: connection refused"));
                 }
                 self.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
             PeerEvent::Far { peer, round_trip } => {
                 let (took, timeout) = (millis(round_trip), millis(self.outputs.transport.shared.election_timeout));
-                let text = format!("a word to {peer} and back takes {took} ms: too long for an election timeout of {timeout} ms");
+                let text = format!("round-trip time to {peer} is {took} ms, too high for the election timeout of {timeout} ms");
                 let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms: took, timeout_ms: timeout };
                 self.outputs.journal.record_throttled(event, &text);
             }
             PeerEvent::Seen { peer, sight } => {
                 let event = Event::PeerProbed { peer: peer.to_string(), result: sight.into() };
-                self.outputs.journal.record_throttled(event, &format!("looked for {peer}: {sight}"));
+                self.outputs.journal.record_throttled(event, &format!("probed {peer}: {sight}"));
             }
             PeerEvent::SnapshotSent { to, delivered } => {
                 self.outputs.metrics.snapshot_sent(to, delivered);
@@ -205,10 +201,10 @@ impl ProtocolLoop {
                 ProtocolEffect::Persist(persist) => persists.push(persist),
                 ProtocolEffect::Send { to, message } => self.outputs.transport.send(to, message),
                 ProtocolEffect::Fetch(fetch) => drop(self.outputs.reads.send(ReadCommand::Fetch(fetch))),
-                // Raft's links stand by themselves.
+                // The transport maintains Raft's connections automatically.
                 ProtocolEffect::Connect { .. } | ProtocolEffect::Disconnect { .. } => {}
                 ProtocolEffect::SaveSnapshot { .. } => {
-                    unreachable!("the data file is all the snapshot there is")
+                    unreachable!("the data file serves as the snapshot")
                 }
                 ProtocolEffect::CutLog { upto } => {
                     if let Some(covered) = self.flushed {
@@ -229,11 +225,11 @@ impl ProtocolLoop {
                 ProtocolEffect::ChangeRole { epoch, role } => self.tell_of_role(epoch, role),
                 ProtocolEffect::ReplicaHangs(silence) => {
                     let seconds = silence.as_secs();
-                    let text = format!("tries to hand leadership over: its state machine has not answered for {seconds} s");
+                    let text = format!("trying to transfer leadership: the state machine has not responded for {seconds} s");
                     self.outputs.journal.warn(Event::StateMachineHung { elapsed_ms: millis(silence) }, text);
                 }
                 ProtocolEffect::NothingApplied(waited) => {
-                    let text = format!("its state machine has applied nothing for {} s, although entries wait", waited.as_secs());
+                    let text = format!("the state machine has applied no entries for {} s although some are pending", waited.as_secs());
                     self.outputs.journal.warn(Event::ApplyStalled { elapsed_ms: millis(waited) }, text);
                 }
                 ProtocolEffect::Explain(decision) => self.explain(&decision),
@@ -254,12 +250,12 @@ impl ProtocolLoop {
     fn send_snapshot(&self, to: NodeId, message: raft::Message) {
         let (transport, source) = (self.outputs.transport.clone(), self.outputs.snapshotting.clone());
         let events = self.outputs.peers.clone();
-        // Nobody else would say how it ended, and the log would be kept for that peer for ever.
+        // After an unnoticed panic the outcome would never be reported, and the log would be retained for this peer forever.
         let panic_watch = transport.shared.panic_watch.clone();
         spawn(panic_watch.task(async move {
             let delivered = snapshot::send(transport, to, message, source).await;
             if !delivered {
-                // The protocol tries again at once; what failed now will most likely fail then.
+                // Back off: the protocol retries immediately and would most likely fail again.
                 sleep(SNAPSHOT_PAUSE).await;
             }
             let _ = events.send(PeerEvent::SnapshotSent { to, delivered });
@@ -272,21 +268,21 @@ impl ProtocolLoop {
                 self.tell_log(LogCommand::Install { snapshot: arrived, sealed: Box::new(sealed) });
                 Ok(())
             }
-            // The protocol asks at once or never, and until then no other one is taken in.
+            // The protocol installs a snapshot immediately or never, and no other snapshot is accepted in between.
             _ => {
-                Err(FatalError::Log(format!("the snapshot of entry {} that was to be put into force is gone", snapshot.position)))
+                Err(FatalError::Log(format!("cannot install the snapshot at entry {}: it is no longer available", snapshot.position)))
             }
         }
     }
 
-    /// In the words of Go's members, by which people search their logs.
+    /// Logs a role change in Go etcd's wording, which operators search for.
     fn tell_of_role(&mut self, term: u64, role: Role) {
         let me = self.outputs.me;
         info!("{me} became {role} at term {term}");
         let leader = role.leader(me);
         if let Some(leader) = leader.filter(|&leader| leader != me) {
             let event = Event::Following { leader: leader.to_string(), term };
-            self.outputs.journal.record(event, format!("follows {leader} in term {term}"));
+            self.outputs.journal.record(event, format!("following {leader} in term {term}"));
         }
         match (std::mem::replace(&mut self.leader, leader), leader) {
             (None, Some(new)) => info!("raft.node: {me} elected leader {new} at term {term}"),
@@ -305,7 +301,7 @@ impl ProtocolLoop {
         }
     }
 
-    /// Speaks to the members that there are by now, and to no others.
+    /// Restricts the transport to the current membership.
     fn keep_members(&self, cluster: &StoredMemberList, removed: Vec<NodeId>, index: u64) {
         let transport = &self.outputs.transport;
         if removed.contains(&self.outputs.me) {
@@ -334,7 +330,7 @@ impl ProtocolLoop {
         }
     }
 
-    // A thread that is gone has said why, or is about to.
+    // Send errors are ignored: a thread that exits reports its own failure.
     fn tell_log(&self, command: LogCommand) {
         let _ = self.outputs.log.send(command);
     }

@@ -1,7 +1,7 @@
-//! The replica's event loop: the state machine, and the clients' requests that wait for it. With more than one thread it has its own, apart
-//! from the [protocol](super::protocol).
+//! The replica's event loop: the state machine and the client requests that wait for it. A multi-threaded member runs it on a
+//! different thread from the [protocol](super::protocol).
 //!
-//! Everything that is ready is handled before anything is carried out, so that what arrives together is proposed together.
+//! All ready inputs are handled before any effect is executed, so requests that arrive together are proposed as one batch.
 
 use super::messages::{MessageFromProtocol, MessageFromReplica};
 use super::pending::{PendingRequests, RequestKindForMetrics};
@@ -40,23 +40,21 @@ use storage::DurablePosition;
 use tokio::sync::mpsc;
 use tracing::{error, info};
 
-/// An idle replica takes a turn so often. It notices then what other threads have found: a fault of the data file, or its new size.
+/// Wake-up interval of an idle replica, so that it picks up data file errors and size changes from other threads.
 const IDLE_TURN: Duration = Duration::from_millis(200);
 
-/// The inputs of the replica's loop.
 pub(crate) struct ReplicaInputs {
     pub(crate) protocol: mpsc::UnboundedReceiver<MessageFromProtocol>,
     pub(crate) asks: mpsc::UnboundedReceiver<ReplicaRequest>,
 }
 
-/// The outputs of the replica's loop.
 pub(crate) struct ReplicaOutputs {
     pub(crate) me: NodeId,
     pub(crate) protocol: mpsc::UnboundedSender<MessageFromReplica>,
     pub(crate) data: Sender<DataCommand>,
     pub(crate) reads: Sender<ReadCommand>,
     pub(crate) snapshotting: Arc<SnapshotTransfers>,
-    /// For what this loop starts itself and hears of later.
+    /// Used by tasks that this loop spawns to report their results.
     pub(crate) disk: mpsc::UnboundedSender<DiskThreadsEvent>,
     pub(crate) panic_watch: PanicWatch,
     pub(crate) workers: Arc<Workers>,
@@ -69,14 +67,13 @@ pub(crate) struct ReplicaOutputs {
     pub(crate) journal: DecisionLogger,
 }
 
-/// The loop that runs the replica.
 pub(crate) struct ReplicaLoop {
     replica: Replica,
     housekeeping: Housekeeping<DurablePosition>,
     startup: Startup,
     publisher: Publisher,
     clock: Clock,
-    /// When this turn began.
+    /// Start time of the current iteration.
     now: Instant,
     wall: WallTime,
     outputs: ReplicaOutputs,
@@ -84,12 +81,12 @@ pub(crate) struct ReplicaLoop {
     streams: Streams,
     waiting: PendingRequests,
     step_budget: BackgroundWorkBudget,
-    /// What the protocol's loop was told last.
+    /// The value last sent to the protocol loop.
     data_file_lags: bool,
     effects: Vec<Effect>,
 }
 
-/// The events collected in one turn.
+/// The events collected in one iteration.
 #[derive(Default)]
 struct ReplicaTurnInputs {
     protocol: Vec<MessageFromProtocol>,
@@ -127,12 +124,12 @@ impl ReplicaLoop {
             data_file_lags: false,
             effects: Vec::new(),
         };
-        // Before any client is served: a member that joins must not pass for a voter.
+        // Publish before serving clients, so that a joining member is not mistaken for a voter.
         it.note_status();
         it
     }
 
-    /// Runs until the data file fails or the log holds what cannot be understood.
+    /// Runs until the data file fails or a log entry cannot be decoded.
     pub(crate) async fn run(mut self, mut inputs: ReplicaInputs) -> FatalError {
         self.note_members();
         self.publish();
@@ -144,7 +141,7 @@ impl ReplicaLoop {
             }
             let deadline = self.replica.deadline().min(self.housekeeping.deadline()).min(idle_turn);
             if deadline == Instant::ZERO {
-                // It goes on at once, but other tasks of this thread come first: they take answers, and bring what peers sent.
+                // More work is due now, but first let this thread's other tasks consume responses and deliver peer messages.
                 tokio::task::yield_now().await;
             }
             timer.set(deadline);
@@ -165,7 +162,7 @@ impl ReplicaLoop {
     }
 
     fn turn(&mut self, batch: &mut ReplicaTurnInputs) -> Result<(), FatalError> {
-        // All that was gathered happens at once.
+        // The whole batch shares one timestamp.
         (self.now, self.wall) = (self.clock.now(), wall());
         if self.publisher.withdraws(self.now, self.outputs.views.take_wanted()) {
             self.outputs.views.withdraw();
@@ -173,7 +170,7 @@ impl ReplicaLoop {
         let applied = self.replica.status().applied;
         let asked = !batch.asks.is_empty();
         self.replica.shed_queries(self.outputs.unsent.is_full());
-        // What the protocol says before what clients want: it may decide where that goes.
+        // Handle protocol messages first: they can change where client requests are routed.
         for message in batch.protocol.drain(..) {
             self.on_protocol(message)?;
         }
@@ -186,7 +183,7 @@ impl ReplicaLoop {
             self.outputs.metrics.applied(self.clock.now().since(self.now));
         }
         self.look_for_fault()?;
-        // Record logins before sending any answer: a client that has logged in may use its token at once.
+        // Record authentications before sending any response: the client may use its token immediately.
         let machine = self.replica.machine_mut();
         let news = machine.take_login_news();
         self.outputs.logins.note(machine.auth(), news);
@@ -195,7 +192,8 @@ impl ReplicaLoop {
             self.publish();
         }
         self.carry_out()?;
-        // Before answers and watch events leave: a client on another thread goes on at once, and must find a status that is no older.
+        // Publish before sending responses and watch events: a client on another thread proceeds immediately and must not see an
+        // older status.
         self.note_status();
         self.waiting.release();
         self.keep_house(busy)?;
@@ -217,7 +215,7 @@ impl ReplicaLoop {
         self.outputs.views.publish(self.replica.machine().read_view());
     }
 
-    /// All that comes after the replica's turn.
+    /// Runs the housekeeping that follows each iteration of the replica.
     fn keep_house(&mut self, busy: bool) -> Result<(), FatalError> {
         self.streams.pass_on(&mut self.housekeeping);
         let mut hands = HousekeepingDriver {
@@ -236,7 +234,7 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// What was answered from a data file that cannot be read must not leave this member.
+    /// Fails if a data file read has failed. Responses built from such a read must never be sent.
     fn look_for_fault(&mut self) -> Result<(), FatalError> {
         match self.replica.machine_mut().values_mut().take_fault() {
             Some(fault) => Err(fault.into()),
@@ -277,10 +275,10 @@ impl ReplicaLoop {
             DataEvent::Page(file, page) => self.housekeeping.on_page(file, page),
             DataEvent::Hashed(file, job, hash) => self.housekeeping.on_hashed(file, *job, hash, self.replica.machine_mut()),
             DataEvent::Installed { snapshot, mut machine } => {
-                // The machine that goes may have answered something in this very turn.
+                // The state machine being replaced may have produced responses in this iteration.
                 self.look_for_fault()?;
                 self.send_views();
-                info!(index = snapshot.position.index, "a peer's snapshot is in force");
+                info!(index = snapshot.position.index, "installed a snapshot from a peer");
                 self.housekeeping.on_installed(snapshot.position);
                 self.outputs.snapshotting.set_file(machine.values().file().clone());
                 machine.succeed(self.replica.machine());
@@ -292,7 +290,7 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// Writes that arrived together are proposed together, reads are confirmed together.
+    /// Proposes all writes as one batch and confirms all linearizable reads as another.
     fn on_asks(&mut self, asks: &mut Vec<ReplicaRequest>) {
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
         let refusing = self.housekeeping.refuses_writes(self.replica.machine());
@@ -323,7 +321,7 @@ impl ReplicaLoop {
                     let token = wait(RequestKindForMetrics::Log);
                     if let Some(to) = to {
                         let event = journal::Event::TransferRequested { to: to.to_string() };
-                        self.outputs.journal.record(event, format!("was asked to hand leadership to {to}"));
+                        self.outputs.journal.record(event, format!("received a request to transfer leadership to {to}"));
                     }
                     self.handle(Event::TransferLeadership { token, to });
                 }
@@ -367,7 +365,8 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// Sends the views for this turn's deferred answers. It is called before a sweep, and before the machine is replaced.
+    /// Sends the read views for this iteration's deferred responses. Called before a sweep and before the state machine is
+    /// replaced.
     fn send_views(&mut self) {
         for effect in &self.effects {
             if let Effect::Answer { token, answer: replica::Answer::Applied(_, Ok(Answer::Deferred(_))) } = effect {
@@ -376,12 +375,12 @@ impl ReplicaLoop {
         }
     }
 
-    /// Tells the transport who the members are by now.
+    /// Sends the current membership to the transport.
     fn note_members(&mut self) {
         let machine = self.replica.machine();
         let Ok(Answer::Members(MembersAnswer { members, removed })) = machine.read(Query::Members) else { return };
         if members.is_empty() {
-            // Nothing was applied yet: what is known comes from the start.
+            // Nothing has been applied yet, so the startup membership still holds.
             return;
         }
         let me = self.outputs.me;
@@ -403,7 +402,7 @@ impl ReplicaLoop {
         if let Role::Follower { leader } = status.role
             && !self.replica.configuration().voters.contains(&self.outputs.me)
         {
-            // It joins, and has not read of itself in the log yet.
+            // This member is joining and has not yet reached the log entry that adds it.
             status.role = Role::Learner { leader };
         }
         if self.outputs.board.note(status, revision) {
@@ -411,13 +410,13 @@ impl ReplicaLoop {
         }
     }
 
-    // A loop that is gone has said why, or is about to.
+    // Send errors are ignored: a loop that exits reports its own failure.
     fn tell_protocol(&self, message: MessageFromReplica) {
         let _ = self.outputs.protocol.send(message);
     }
 }
 
-/// Carries out housekeeping tasks.
+/// Executes housekeeping tasks.
 struct HousekeepingDriver<'a> {
     outputs: &'a ReplicaOutputs,
     streams: &'a Streams,
@@ -427,7 +426,7 @@ struct HousekeepingDriver<'a> {
 
 impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
     fn carry_out(&mut self, machine: &Machine, task: HousekeepingEffect) {
-        // A disk thread that is gone has said why, or is about to.
+        // Send errors are ignored: a disk thread that exits reports its own failure.
         match task {
             HousekeepingEffect::Reply(stream, response) => self.streams.tell(stream, MessageToWatchStream::Answer(response)),
             HousekeepingEffect::Tell(stream, response) => self.streams.tell(stream, MessageToWatchStream::News(response)),

@@ -1,13 +1,13 @@
-//! The budget for background work in one turn of the replica's loop.
+//! The budget for background work in one iteration of the replica loop.
 
 use std::time::{Duration, Instant};
 
-/// So long it may take while clients and peers are served: so much longer may an answer take.
+/// Time budget while serving clients or peers. Bounds the latency added to a response.
 const BUSY: Duration = Duration::from_micros(500);
-/// So long while nobody asks for anything.
+/// Time budget while idle.
 const IDLE: Duration = Duration::from_millis(4);
 
-/// Learns how long a step takes on this machine.
+/// Converts the time budget to a step count, using the measured duration of a step.
 #[derive(Debug)]
 pub(crate) struct BackgroundWorkBudget {
     step: Duration,
@@ -19,7 +19,7 @@ impl BackgroundWorkBudget {
         BackgroundWorkBudget { step: BUSY / 8, began: Instant::now() }
     }
 
-    /// How many steps a turn has room for that begins now.
+    /// Starts timing and returns the number of steps that fit in the budget.
     pub(crate) fn steps(&mut self, busy: bool) -> usize {
         self.began = Instant::now();
         let time = if busy { BUSY } else { IDLE };
@@ -27,12 +27,12 @@ impl BackgroundWorkBudget {
         usize::try_from(steps).unwrap_or(usize::MAX).clamp(1, 100_000)
     }
 
-    /// So many were taken since then.
+    /// Records the number of steps taken since [`Self::steps`].
     pub(crate) fn on_steps(&mut self, steps: usize) {
         self.learn(steps, self.began.elapsed());
     }
 
-    /// One step that took long counts at once, many short ones after a while.
+    /// The estimate rises immediately after a slow step and decays gradually.
     fn learn(&mut self, steps: usize, took: Duration) {
         if let Ok(steps @ 1..) = u32::try_from(steps) {
             self.step = (took / steps).max(self.step * 7 / 8);

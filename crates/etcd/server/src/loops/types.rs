@@ -3,7 +3,6 @@
 use etcd_storage::Machine;
 use std::convert::Infallible;
 
-/// The protocol.
 pub(crate) type Protocol = raft::Raft;
 /// Converts between the state machine's commands and the log's bytes.
 pub(crate) type Codec = super::codec::EtcdCodec;

@@ -1,4 +1,4 @@
-//! Clients' open watch streams. Their requests go to the housekeeping, and their responses come from it.
+//! Open watch streams. Housekeeping handles their requests and produces their responses.
 
 use crate::metrics::Metrics;
 use crate::shared::watch::{MessageToWatchStream, WatchCommand};
@@ -10,15 +10,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 
-/// So many asks are taken at a time.
+/// Maximum number of commands received per poll.
 const BATCH: usize = 1024;
 
-/// All open streams.
 pub(crate) struct Streams {
-    /// The channel for messages to each stream.
     outlets: HashMap<StreamId, mpsc::UnboundedSender<MessageToWatchStream>>,
     asks: mpsc::UnboundedReceiver<WatchCommand>,
-    /// What was asked and not looked at yet.
+    /// Commands received but not yet handled.
     taken: Vec<WatchCommand>,
     stopped: bool,
     metrics: Arc<Metrics>,
@@ -29,12 +27,12 @@ impl Streams {
         Streams { outlets: HashMap::new(), asks, taken: Vec::new(), stopped: false, metrics }
     }
 
-    /// Takes what was asked; true if there is anything.
+    /// Receives queued commands. Returns true if there were any.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> bool {
         matches!(self.asks.poll_recv_many(cx, &mut self.taken, BATCH), Poll::Ready(count) if count > 0)
     }
 
-    /// Passes on what was asked.
+    /// Forwards the received commands to housekeeping.
     pub(crate) fn pass_on<Proof: Copy>(&mut self, housekeeping: &mut Housekeeping<Proof>) {
         for ask in self.taken.drain(..) {
             match ask {
@@ -61,20 +59,19 @@ impl Streams {
         }
     }
 
-    /// Tells a stream something.
     pub(crate) fn tell(&self, stream: StreamId, said: MessageToWatchStream) {
         let Some(outlet) = self.outlets.get(&stream) else { return };
         let events = match &said {
             MessageToWatchStream::News(WatchResponse { what: WatchPayload::Events { events, .. }, .. }) => events.len(),
             _ => 0,
         };
-        // A stream that is gone is about to say so.
+        // If the stream is gone, its close request is on the way.
         if outlet.send(said).is_ok() {
             self.metrics.watches.pending(events);
         }
     }
 
-    /// All was told: if the member stops, that is the last.
+    /// Ends all streams if the member is stopping. Called after all responses have been sent.
     pub(crate) fn settle(&mut self) {
         if self.stopped {
             for (_, outlet) in self.outlets.drain() {

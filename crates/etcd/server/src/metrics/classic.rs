@@ -1,10 +1,10 @@
-//! The older of Prometheus's two text formats. etcd uses it for clients that do not ask for OpenMetrics, such as curl and
-//! collectors that know no other format.
+//! The classic Prometheus text format. etcd serves it to clients that do not request OpenMetrics, such as curl and older
+//! collectors.
 
 use consensus::SmallSet;
 use std::fmt::Write;
 
-/// The same metrics in the older format: there a counter's family bears the `_total` of its samples, and nothing marks the end.
+/// Converts OpenMetrics text to the classic format, where a counter's family name includes `_total` and there is no `# EOF`.
 pub(super) fn classic(open: &str) -> String {
     let counters: SmallSet<&str> =
         open.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter")).collect();
@@ -19,7 +19,7 @@ pub(super) fn classic(open: &str) -> String {
             Some((kind, (name, rest))) if counters.contains(name) => writeln!(text, "# {kind} {name}_total {rest}"),
             _ => writeln!(text, "{line}"),
         };
-        written.expect("a string takes everything");
+        written.expect("writing to a String cannot fail");
     }
     text
 }

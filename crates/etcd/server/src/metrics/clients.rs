@@ -7,18 +7,17 @@ use prometheus_client::registry::Registry;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What clients say of themselves, most of them: clientv3 its version, others nothing.
+/// Commonly reported API versions. clientv3 sends its version; other clients send none.
 const USUAL_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
 
-/// Other versions get about so many counters in all. Any further version counts as unknown.
+/// Approximate limit on the number of counters for other versions. Further versions count as unknown.
 const OTHERS_MAX: usize = 64;
 
-/// Counters of client requests.
 pub(super) struct ClientRequestCounters {
     requests: Family<ClientRequestLabels, ShardedCounter>,
-    /// Of those, the unary ones of usual clients, found without a search.
+    /// Cached counters for unary requests with a common version, to avoid a label lookup.
     usual: [OnceLock<ShardedCounter>; USUAL_VERSIONS.len()],
-    /// How many counters other versions have got.
+    /// Number of counters allocated for other versions.
     others: AtomicUsize,
 }
 
@@ -31,7 +30,8 @@ impl ClientRequestCounters {
         }
     }
 
-    /// Whether a version has a counter, or gets one now. Clients may send anything, and a counter takes 4 KiB for ever.
+    /// Returns whether the version has a counter or may get one. The value is client-controlled, and each counter permanently
+    /// uses 4 KiB.
     fn admits(&self, labels: &ClientRequestLabels) -> bool {
         let version = labels.client_api_version.as_str();
         let is_version = version.len() <= 5 && version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');

@@ -5,7 +5,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use std::time::Duration;
 
-/// Latencies of the log and the data file.
+/// Latencies of the WAL and the data file.
 pub(super) struct DiskMetrics {
     write_seconds: Histogram,
     sync_seconds: Histogram,
@@ -17,10 +17,10 @@ impl DiskMetrics {
     pub(super) fn new(r: &mut Registry) -> DiskMetrics {
         let mut seconds = |name, help| histogram(r, name, help, exponential_buckets(0.001, 2.0, 14));
         DiskMetrics {
-            write_seconds: seconds("etcd_disk_wal_write_duration_seconds", "How long writes to the log take"),
-            sync_seconds: seconds("etcd_disk_wal_fsync_duration_seconds", "How long syncs of the log take"),
-            backend_seconds: seconds("etcd_disk_backend_commit_duration_seconds", "How long commits of the data file take"),
-            log_bytes: metric(r, "etcd_disk_wal_write_bytes_total", "Bytes of entries written to the log"),
+            write_seconds: seconds("etcd_disk_wal_write_duration_seconds", "Latency of WAL writes"),
+            sync_seconds: seconds("etcd_disk_wal_fsync_duration_seconds", "Latency of WAL fsyncs"),
+            backend_seconds: seconds("etcd_disk_backend_commit_duration_seconds", "Latency of data file commits"),
+            log_bytes: metric(r, "etcd_disk_wal_write_bytes_total", "Bytes of entries written to the WAL"),
         }
     }
 }

@@ -6,7 +6,6 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
-/// Counters of health checks.
 pub(super) struct HealthMetrics {
     success: IntegerGauge,
     failures: IntegerGauge,
@@ -18,8 +17,8 @@ pub(super) struct HealthMetrics {
 impl HealthMetrics {
     pub(super) fn new(r: &mut Registry) -> HealthMetrics {
         HealthMetrics {
-            success: metric(r, "etcd_server_health_success", "Health checks that found this member well"),
-            failures: metric(r, "etcd_server_health_failures", "Health checks that did not"),
+            success: metric(r, "etcd_server_health_success", "Successful health checks"),
+            failures: metric(r, "etcd_server_health_failures", "Failed health checks"),
             check: metric(r, "etcd_server_healthcheck", "The result of each kind of health check"),
             checks: metric(r, "etcd_server_healthchecks", "Health checks by kind and result"),
         }
@@ -27,13 +26,13 @@ impl HealthMetrics {
 }
 
 impl Metrics {
-    /// One question to `/health`.
+    /// Records the result of a `/health` request.
     pub(crate) fn health(&self, well: bool) {
         let counts = if well { &self.health.success } else { &self.health.failures };
         counts.inc();
     }
 
-    /// One sub-check of `/livez` or `/readyz`.
+    /// Records the result of a sub-check of `/livez` or `/readyz`.
     pub(crate) fn health_check(&self, kind: &'static str, name: &'static str, well: bool) {
         self.health.check.get_or_create(&CheckLabels { r#type: kind, name }).set(well.into());
         let status = if well { "success" } else { "error" };

@@ -10,7 +10,6 @@ use std::fmt;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-/// Lease metrics.
 pub(crate) struct LeaseMetrics {
     granted: Counter,
     revoked: Counter,
@@ -23,18 +22,17 @@ impl LeaseMetrics {
     pub(super) fn new(r: &mut Registry) -> LeaseMetrics {
         LeaseMetrics {
             granted: metric(r, "etcd_debugging_lease_granted", "Leases granted"),
-            revoked: metric(r, "etcd_debugging_lease_revoked", "Leases that ended"),
-            renewed: metric(r, "etcd_debugging_lease_renewed", "Renewals that this member answered as the leader"),
+            revoked: metric(r, "etcd_debugging_lease_revoked", "Leases revoked"),
+            renewed: metric(r, "etcd_debugging_lease_renewed", "Lease renewals served by this member as leader"),
             expired: metric(
                 r,
                 "etcd_debugging_server_lease_expired",
-                "Leases that this member ended as the leader because they ran out",
+                "Expired leases revoked by this member as leader",
             ),
-            ttls: metric(r, "etcd_debugging_lease_ttl_total", "For how many seconds leases were granted"),
+            ttls: metric(r, "etcd_debugging_lease_ttl_total", "TTLs of granted leases, in seconds"),
         }
     }
 
-    /// What happened to leases.
     pub(crate) fn set(&self, tally: LeaseCounts) {
         let counted = [
             (&self.granted, tally.granted),
@@ -45,7 +43,7 @@ impl LeaseMetrics {
         for (counter, count) in counted {
             counter.inner().store(count, Ordering::Relaxed);
         }
-        *self.ttls.0.lock().expect("nobody panics while holding it") = tally;
+        *self.ttls.0.lock().expect("lock poisoned") = tally;
     }
 }
 
@@ -55,7 +53,7 @@ struct TtlHistogram(Arc<Mutex<LeaseCounts>>);
 
 impl EncodeMetric for TtlHistogram {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        let tally = *self.0.lock().expect("nobody panics while holding it");
+        let tally = *self.0.lock().expect("lock poisoned");
         let bounds = (0..TTL_BUCKETS).map(|power| f64::from(1 << power)).chain([f64::INFINITY]);
         let buckets: Vec<(f64, u64)> = bounds.zip(tally.ttls).collect();
         encoder.encode_histogram::<NoLabelSet>(tally.ttl_seconds as f64, tally.granted, &buckets, None)

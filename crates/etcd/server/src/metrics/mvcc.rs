@@ -8,7 +8,6 @@ use prometheus_client::registry::Registry;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Keyspace metrics.
 pub(super) struct MvccMetrics {
     revision: IntegerGauge,
     auth_revision: IntegerGauge,
@@ -16,7 +15,7 @@ pub(super) struct MvccMetrics {
     keys: IntegerGauge,
     db_size: IntegerGauge,
     db_size_in_use: IntegerGauge,
-    /// Ranges that were read outside of the log.
+    /// Range requests served without going through the log.
     reads: ShardedCounter,
     ranges: Counter,
     puts: Counter,
@@ -28,27 +27,27 @@ pub(super) struct MvccMetrics {
 impl MvccMetrics {
     pub(super) fn new(r: &mut Registry) -> MvccMetrics {
         MvccMetrics {
-            revision: metric(r, "etcd_debugging_mvcc_current_revision", "The revision now"),
-            auth_revision: metric(r, "etcd_debugging_auth_revision", "Changes of users and roles"),
-            compacted: metric(r, "etcd_debugging_mvcc_compact_revision", "The last compaction"),
-            keys: metric(r, "etcd_debugging_mvcc_keys_total", "Keys that exist now"),
-            db_size: metric(r, "etcd_mvcc_db_total_size_in_bytes", "Bytes of every revision that is held"),
-            db_size_in_use: metric(r, "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes that a reader could ask for"),
+            revision: metric(r, "etcd_debugging_mvcc_current_revision", "The current revision of the store"),
+            auth_revision: metric(r, "etcd_debugging_auth_revision", "The current revision of the auth store"),
+            compacted: metric(r, "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction"),
+            keys: metric(r, "etcd_debugging_mvcc_keys_total", "Current number of keys"),
+            db_size: metric(r, "etcd_mvcc_db_total_size_in_bytes", "Size of all stored revisions, in bytes"),
+            db_size_in_use: metric(r, "etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the revisions that are still readable, in bytes"),
             reads: ShardedCounter::default(),
-            ranges: metric(r, "etcd_mvcc_range", "Ranges read here"),
-            puts: metric(r, "etcd_mvcc_put", "Puts applied here"),
-            deletes: metric(r, "etcd_mvcc_delete", "Deletes applied here"),
-            txns: metric(r, "etcd_mvcc_txn", "Transactions applied here that did several of these"),
+            ranges: metric(r, "etcd_mvcc_range", "Ranges served by this member"),
+            puts: metric(r, "etcd_mvcc_put", "Puts applied by this member"),
+            deletes: metric(r, "etcd_mvcc_delete", "Deletes applied by this member"),
+            txns: metric(r, "etcd_mvcc_txn", "Multi-operation transactions applied by this member"),
             hash_seconds: histogram(
                 r,
                 "etcd_mvcc_hash_rev_duration_seconds",
-                "How long HashKV takes",
+                "Latency of HashKV",
                 exponential_buckets(0.01, 2.0, 15),
             ),
         }
     }
 
-    /// Notes what only a look at the keyspace tells.
+    /// Updates the gauges derived from the keyspace status.
     pub(super) fn set(&self, machine: &keyspace::Status) {
         self.revision.set(machine.revision.unsigned_abs());
         self.compacted.set(machine.compacted.max(0).unsigned_abs());
@@ -59,17 +58,16 @@ impl MvccMetrics {
 }
 
 impl Metrics {
-    /// Notes how often users and roles have changed.
     pub(crate) fn auth_revision(&self, revision: u64) {
         self.mvcc.auth_revision.set(revision);
     }
 
-    /// A range was read outside of the log.
+    /// Counts a range request served without going through the log.
     pub(crate) fn range(&self) {
         self.mvcc.reads.inc();
     }
 
-    /// What was done with keys through the log.
+    /// Updates the counters of operations applied from the log.
     pub(crate) fn keys(&self, tally: OperationCounts) {
         let MvccMetrics { ranges, puts, deletes, txns, reads, .. } = &self.mvcc;
         let ranged = tally.ranges + reads.get();
@@ -78,7 +76,7 @@ impl Metrics {
         }
     }
 
-    /// A checksum of the history was taken.
+    /// Records the duration of a HashKV request.
     pub(crate) fn hashed(&self, took: Duration) {
         self.mvcc.hash_seconds.observe(took.as_secs_f64());
     }

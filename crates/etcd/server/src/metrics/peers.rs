@@ -10,7 +10,6 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::time::Duration;
 
-/// Metrics of peer links and their traffic.
 pub(super) struct PeerMetrics {
     active: Family<PeerPairLabels, IntegerGauge>,
     disconnected: Family<PeerPairLabels, Counter>,
@@ -27,19 +26,19 @@ pub(super) struct PeerMetrics {
 impl PeerMetrics {
     pub(super) fn new(r: &mut Registry) -> PeerMetrics {
         PeerMetrics {
-            active: metric(r, "etcd_network_active_peers", "Peers to which a link stands"),
-            disconnected: metric(r, "etcd_network_disconnected_peers", "Links lost"),
+            active: metric(r, "etcd_network_active_peers", "Active peer connections"),
+            disconnected: metric(r, "etcd_network_disconnected_peers", "Peer disconnections"),
             sent: metric(r, "etcd_network_peer_sent_bytes", "Bytes sent to peers"),
             received: metric(r, "etcd_network_peer_received_bytes", "Bytes received from peers"),
             send_failures: metric(r, "etcd_network_peer_sent_failures", "Messages that could not be sent"),
-            receive_failures: metric(r, "etcd_network_peer_received_failures", "Messages that could not be understood"),
-            heartbeat_send_failures: metric(r, "etcd_server_heartbeat_send_failures", "Heartbeats for which there was no room"),
-            snapshots_sent: metric(r, "etcd_network_snapshot_send_success", "Snapshots that arrived"),
-            snapshot_failures: metric(r, "etcd_network_snapshot_send_failures", "Snapshots that did not arrive"),
+            receive_failures: metric(r, "etcd_network_peer_received_failures", "Received messages that could not be decoded"),
+            heartbeat_send_failures: metric(r, "etcd_server_heartbeat_send_failures", "Heartbeats dropped because the send queue was full"),
+            snapshots_sent: metric(r, "etcd_network_snapshot_send_success", "Successful snapshot sends"),
+            snapshot_failures: metric(r, "etcd_network_snapshot_send_failures", "Failed snapshot sends"),
             round_trips: histograms(
                 r,
                 "etcd_network_peer_round_trip_time_seconds",
-                "How long a question to a peer takes",
+                "Round-trip time to peers",
                 || Histogram::new(exponential_buckets(0.0001, 2.0, 16)),
             ),
         }
@@ -47,7 +46,7 @@ impl PeerMetrics {
 }
 
 impl Metrics {
-    /// Shows a peer from the first moment on: a rate needs something to rise from.
+    /// Exports the peer's failure counter at zero, so that `rate()` has a baseline.
     pub(crate) fn know_peer(&self, to: NodeId) {
         drop(self.peers.send_failures.get_or_create(&PeerLabel::new(to)));
     }
@@ -61,12 +60,12 @@ impl Metrics {
         self.peers.disconnected.get_or_create(&PeerPairLabels::of(me, peer)).inc();
     }
 
-    /// Counts bytes sent to a peer.
+    /// Returns the counter of bytes sent to a peer.
     pub(crate) fn peer_sent(&self, to: NodeId) -> Counter {
         self.peers.sent.get_or_create(&PeerLabel::new(to)).clone()
     }
 
-    /// Counts bytes received from a peer.
+    /// Returns the counter of bytes received from a peer.
     pub(crate) fn peer_received(&self, from: NodeId) -> Counter {
         self.peers.received.get_or_create(&PeerLabel::new(from)).clone()
     }
@@ -87,7 +86,6 @@ impl Metrics {
         counts.get_or_create(&PeerLabel::new(to)).inc();
     }
 
-    /// A peer answered a question.
     pub(crate) fn round_trip(&self, to: NodeId, took: Duration) {
         self.peers.round_trips.get_or_create(&PeerLabel::new(to)).observe(took.as_secs_f64());
     }
@@ -106,7 +104,7 @@ impl<D> PeerLabel<D> {
     }
 }
 
-/// A direction, as etcd labels it.
+/// etcd's label name for a traffic direction.
 trait DirectionMarker {
     const LABEL: &'static str;
 }

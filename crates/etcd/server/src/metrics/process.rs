@@ -8,7 +8,6 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use runtime::process_usage::{ProcessUsage, open_files, open_files_max};
 use std::fmt;
 
-/// Collects the process metrics.
 #[derive(Debug)]
 pub(super) struct ProcessCollector;
 
@@ -16,12 +15,12 @@ impl Collector for ProcessCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         if let Some(usage) = ProcessUsage::read() {
             let cpu = ConstCounter::new(usage.cpu_seconds);
-            let help = "Processor time spent, in user and system mode";
+            let help = "Total user and system CPU time, in seconds";
             cpu.encode(encoder.encode_descriptor("process_cpu_seconds", help, None, MetricType::Counter)?)?;
-            gauge(&mut encoder, "process_resident_memory_bytes", "Memory in use", usage.resident_bytes)?;
-            gauge(&mut encoder, "process_virtual_memory_bytes", "Memory mapped", usage.virtual_bytes)?;
+            gauge(&mut encoder, "process_resident_memory_bytes", "Resident memory size, in bytes", usage.resident_bytes)?;
+            gauge(&mut encoder, "process_virtual_memory_bytes", "Virtual memory size, in bytes", usage.virtual_bytes)?;
             if let Some(started) = usage.started {
-                gauge(&mut encoder, "process_start_time_seconds", "When the process started, since 1970", started)?;
+                gauge(&mut encoder, "process_start_time_seconds", "Process start time, in seconds since the Unix epoch", started)?;
             }
         }
         if let Some(open) = open_files() {
@@ -29,8 +28,8 @@ impl Collector for ProcessCollector {
             gauge(&mut encoder, "os_fd_used", "Open file descriptors", open as f64)?;
         }
         if let Some(most) = open_files_max() {
-            gauge(&mut encoder, "process_max_fds", "File descriptors that may be open", most as f64)?;
-            gauge(&mut encoder, "os_fd_limit", "File descriptors that may be open", most as f64)?;
+            gauge(&mut encoder, "process_max_fds", "Maximum number of open file descriptors", most as f64)?;
+            gauge(&mut encoder, "os_fd_limit", "Maximum number of open file descriptors", most as f64)?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Metrics of clients' RPCs, as in go-grpc-prometheus, and of their bytes.
+//! Client RPC metrics, as in go-grpc-prometheus, and byte counters.
 
 use super::{Histograms, Metrics, ShardedCounter, histograms, metric};
 use prometheus_client::encoding::EncodeLabelSet;
@@ -7,10 +7,10 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use std::time::Duration;
 
-/// The buckets of an RPC's time: Prometheus's own (prometheus.DefBuckets).
+/// Buckets for RPC latency, in seconds (prometheus.DefBuckets).
 const SECONDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
-/// How an RPC may end, beside `OK` (google.golang.org/grpc/codes).
+/// All status codes except `OK` (google.golang.org/grpc/codes).
 const FAILURES: [&str; 16] = [
     "Aborted",
     "AlreadyExists",
@@ -30,7 +30,6 @@ const FAILURES: [&str; 16] = [
     "Unknown",
 ];
 
-/// RPC metrics.
 pub(super) struct RpcMetrics {
     started: Family<RpcMethodLabels, ShardedCounter>,
     handled: Family<RpcStatusLabels, ShardedCounter>,
@@ -44,13 +43,13 @@ pub(super) struct RpcMetrics {
 impl RpcMetrics {
     pub(super) fn new(r: &mut Registry) -> RpcMetrics {
         RpcMetrics {
-            started: metric(r, "grpc_server_started", "RPCs begun"),
-            handled: metric(r, "grpc_server_handled", "RPCs ended, by code"),
+            started: metric(r, "grpc_server_started", "RPCs started"),
+            handled: metric(r, "grpc_server_handled", "RPCs completed, by status code"),
             received: metric(r, "grpc_server_msg_received", "Messages received in RPCs"),
             sent: metric(r, "grpc_server_msg_sent", "Messages sent in RPCs"),
-            seconds: histograms(r, "grpc_server_handling_seconds", "How long RPCs take", || Histogram::new(SECONDS)),
-            received_bytes: metric(r, "etcd_network_client_grpc_received_bytes", "Bytes of clients' requests"),
-            sent_bytes: metric(r, "etcd_network_client_grpc_sent_bytes", "Bytes of answers to clients"),
+            seconds: histograms(r, "grpc_server_handling_seconds", "Latency of RPCs", || Histogram::new(SECONDS)),
+            received_bytes: metric(r, "etcd_network_client_grpc_received_bytes", "Bytes received from gRPC clients"),
+            sent_bytes: metric(r, "etcd_network_client_grpc_sent_bytes", "Bytes sent to gRPC clients"),
         }
     }
 }
@@ -58,16 +57,15 @@ impl RpcMetrics {
 /// The counters that every call of an RPC updates.
 pub(crate) struct RpcCounters {
     pub(crate) started: ShardedCounter,
-    /// Those that ended well.
     pub(crate) done: ShardedCounter,
-    /// Messages.
+    /// Messages received.
     pub(crate) received: ShardedCounter,
     pub(crate) sent: ShardedCounter,
 }
 
 impl Metrics {
-    /// The counters of an RPC. They are shown from now on, with zeros: a dashboard subtracts those that ended from those that began, and a rate
-    /// needs a value before the first failure.
+    /// Returns an RPC's counters and exports them at zero: dashboards subtract handled from started RPCs, and `rate()` needs a
+    /// sample before the first failure.
     pub(crate) fn rpc(&self, name: RpcMethodLabels) -> RpcCounters {
         let RpcMetrics { started, handled, received, sent, .. } = &self.rpcs;
         for code in FAILURES {
@@ -81,12 +79,12 @@ impl Metrics {
         }
     }
 
-    /// An RPC ended with a code that is not OK.
+    /// Counts an RPC that completed with a code other than `OK`.
     pub(crate) fn rpc_failed(&self, name: RpcMethodLabels, grpc_code: &'static str) {
         self.rpcs.handled.get_or_create(&name.with(grpc_code)).inc();
     }
 
-    /// How long an RPC took, if that is wanted.
+    /// Records an RPC's latency. Called only if the histogram is enabled.
     pub(crate) fn rpc_took(&self, name: RpcMethodLabels, took: Duration) {
         self.rpcs.seconds.get_or_create(&name).observe(took.as_secs_f64());
     }
@@ -100,7 +98,7 @@ impl Metrics {
     }
 }
 
-/// An RPC, as go-grpc-prometheus labels it.
+/// The labels that identify an RPC in go-grpc-prometheus.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
 pub(crate) struct RpcMethodLabels {
     pub(crate) grpc_method: &'static str,

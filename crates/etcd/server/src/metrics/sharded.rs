@@ -1,4 +1,4 @@
-//! A counter that many threads increase at once. Each writes to a cache line of its own, and a scrape adds them up.
+//! A counter for contended updates. Each thread writes to a separate cache line, and a scrape sums the shards.
 
 use prometheus_client::metrics::counter::{Atomic, Counter};
 use std::sync::OnceLock;
@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 /// With more threads than this, some share a shard.
 const SHARDS: usize = 32;
 
-/// The counter. `inc` and `inc_by` return the earlier value of this thread's shard only.
+/// `inc` and `inc_by` return the previous value of the calling thread's shard only.
 pub(crate) type ShardedCounter = Counter<u64, Shards>;
 
-/// They are allocated at the first increase: most counters stay at zero.
+/// Allocated on the first increment, because most counters stay at zero.
 #[derive(Debug, Default)]
 pub(crate) struct Shards(OnceLock<Box<[Shard; SHARDS]>>);
 
-/// Processors fetch cache lines in pairs.
+/// Aligned to 128 bytes because CPUs fetch cache lines in pairs.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct Shard(AtomicU64);

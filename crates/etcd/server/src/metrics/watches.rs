@@ -5,7 +5,6 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use std::sync::atomic::AtomicU64;
 
-/// Watch metrics.
 #[derive(Debug)]
 pub(crate) struct WatchMetrics {
     streams: Gauge<u64, AtomicU64>,
@@ -25,27 +24,26 @@ impl WatchMetrics {
             pending: Gauge::default(),
         };
         let name = |name: &str| format!("etcd_debugging_mvcc_{name}");
-        registry.register(name("watch_stream_total"), "Open streams of watches", metrics.streams.clone());
+        registry.register(name("watch_stream_total"), "Open watch streams", metrics.streams.clone());
         registry.register(name("watcher_total"), "Watchers", metrics.watchers.clone());
-        registry.register(name("slow_watcher_total"), "Watchers that are behind", metrics.behind.clone());
-        registry.register(name("events"), "Events that were sent to watchers", metrics.events.clone());
-        registry.register(name("pending_events_total"), "Events that wait for their clients", metrics.pending.clone());
+        registry.register(name("slow_watcher_total"), "Unsynced slow watchers", metrics.behind.clone());
+        registry.register(name("events"), "Events sent to watchers", metrics.events.clone());
+        registry.register(name("pending_events_total"), "Events waiting to be sent", metrics.pending.clone());
         metrics
     }
 
-    /// Notes how many there are.
     pub(crate) fn note(&self, streams: usize, watchers: usize, behind: usize) {
         self.streams.set(streams as u64);
         self.watchers.set(watchers as u64);
         self.behind.set(behind as u64);
     }
 
-    /// So many events wait for a client.
+    /// Records events queued for a client.
     pub(crate) fn pending(&self, events: usize) {
         self.pending.inc_by(signed(events));
     }
 
-    /// So many do no longer: the client has them, or is gone.
+    /// Records events that left the queue, either delivered or dropped on disconnect.
     pub(crate) fn sent(&self, events: usize) {
         self.pending.dec_by(signed(events));
         self.events.inc_by(events as u64);

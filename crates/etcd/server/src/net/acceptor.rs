@@ -1,4 +1,4 @@
-//! Accepts connections on a port: plaintext, TLS, or either one as the caller chooses.
+//! Accepts plaintext connections, TLS connections, or both on one port.
 
 use crate::config::Config;
 use crate::error::StartError;
@@ -13,14 +13,14 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
-/// The first byte of a TLS handshake (RFC 8446 §5.1). No request in the clear begins with it.
+/// The first byte of a TLS handshake (RFC 8446 §5.1). No plaintext request starts with it.
 const HANDSHAKE: u8 = 0x16;
-/// Between two lines of the log about who was refused; and before the same is said again.
+/// Minimum interval between log lines about rejected connections. Identical lines use [`LOG_REPEAT_INTERVAL`].
 const PAUSE: Duration = Duration::from_millis(100);
 const REPEAT: Duration = Duration::from_secs(10);
 
-/// The user named by a connection's certificate. The code that accepts connections puts it into the extensions of each request. A
-/// token takes precedence over it. As in etcd, it is not used for requests through the JSON gateway.
+/// The user named by a connection's client certificate, stored in the extensions of each request. A token takes precedence over
+/// it. As in etcd, it is not used for requests through the JSON gateway.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ClientCertificateUser(pub(crate) Bytes);
 
@@ -36,13 +36,13 @@ impl Schemes {
         Schemes { plain: !url.is_secure(), secure: url.is_secure() }
     }
 
-    /// The same port was given once more, with another scheme.
+    /// Combines the schemes of URLs that share a port.
     pub(crate) fn and(self, other: Schemes) -> Schemes {
         Schemes { plain: self.plain || other.plain, secure: self.secure || other.secure }
     }
 }
 
-/// Accepts the connections of clients or of peers.
+/// Accepts client or peer connections.
 #[derive(Clone)]
 pub(crate) struct PortAcceptor {
     acceptor: Option<Acceptor>,
@@ -55,12 +55,12 @@ pub(crate) struct PortAcceptor {
 pub(crate) struct TlsAcceptorsAndConnector {
     pub(crate) clients: PortAcceptor,
     pub(crate) peers: PortAcceptor,
-    /// The way to other members.
+    /// Dials other members.
     pub(crate) connector: Connector,
 }
 
 impl TlsAcceptorsAndConnector {
-    /// Reads all certificates; makes those that the member is to make itself.
+    /// Loads all certificates, generating self-signed ones where auto TLS is enabled.
     pub(crate) fn open(config: &Config) -> Result<TlsAcceptorsAndConnector, StartError> {
         let clients = [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls];
         let own = |name: &str, urls: &[&Vec<Url>], good_for: Option<Duration>, given: &Settings| {
@@ -73,7 +73,7 @@ impl TlsAcceptorsAndConnector {
         };
         let clients = own("client", &clients, config.client_auto_tls, &config.client_tls)?;
         let peers = own("peer", &[&config.listen_peer_urls], config.peer_auto_tls, &config.peer_tls)?;
-        // Each has its own: when thousands of clients come back at once, the members have to find each other first.
+        // Use separate handshake threads, so that thousands of reconnecting clients cannot delay peer connections.
         let thread = |settings: &Settings, kind: &str| {
             let thread = settings.own.is_some().then(|| HandshakeThread::start(&format!("{} {kind}", config.name)));
             thread.transpose().map_err(StartError::Thread)
@@ -100,13 +100,13 @@ impl PortAcceptor {
         self.acceptor.as_ref().map(|acceptor| acceptor.expiry().clone())
     }
 
-    /// Whether TLS can be spoken here.
+    /// Returns whether TLS is configured.
     pub(crate) fn is_secure(&self) -> bool {
         self.acceptor.is_some()
     }
 
-    /// Accepts a connection that uses one of this port's schemes. The caller must start sending within `patience`. `carry` wraps
-    /// the socket in the stream that carries the bytes.
+    /// Accepts a connection that uses one of this port's schemes. `wrap` converts the socket into the underlying transport
+    /// stream.
     pub(crate) async fn enter<S: Socket + 'static>(
         &self,
         (socket, from): (TcpStream, SocketAddr),
@@ -119,7 +119,7 @@ impl PortAcceptor {
             Ok(Ok(1..)) => {}
             // A probe that only checks whether the port is open closes without sending anything.
             ended => {
-                debug!(%from, ?ended, "somebody came and said nothing");
+                debug!(%from, ?ended, "connection closed or timed out before sending any data");
                 return None;
             }
         }
@@ -129,7 +129,7 @@ impl PortAcceptor {
             Some(acceptor) if secure && speech.secure => match acceptor.accept(socket, from.ip(), carry).await {
                 Ok((stream, caller)) => Some((stream, caller.common_name.map(|name| ClientCertificateUser(name.into())))),
                 Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
-                    self.tell(from, "it left during the handshake: it may not trust the certificate that is shown here");
+                    self.tell(from, "the client disconnected during the TLS handshake; it may not trust this member's certificate");
                     None
                 }
                 Err(error) => {
@@ -139,21 +139,21 @@ impl PortAcceptor {
             },
             _ => {
                 let why = if secure {
-                    "it speaks TLS, and this port is for http://"
+                    "received a TLS handshake on an http:// port"
                 } else {
-                    "it does not speak TLS, and this port is for https://"
+                    "received plaintext on an https:// port"
                 };
                 self.tell(from, why);
-                // A connection that is closed with words in it that nobody read ends with an error at the other end.
+                // Drain the socket: closing it with unread data causes an error at the other end.
                 let _ = socket.try_read(&mut [0; 4096]);
                 None
             }
         }
     }
 
-    /// Says who was refused, not too often.
+    /// Logs a rejected connection, subject to rate limiting.
     fn tell(&self, from: SocketAddr, why: &str) {
-        let mut told = self.told.lock().expect("nobody panics while holding it");
+        let mut told = self.told.lock().expect("lock poisoned");
         let same = format!("{} {why}", from.ip());
         let too_soon = |(when, what): &(Instant, String)| when.elapsed() < if *what == same { REPEAT } else { PAUSE };
         if !told.as_ref().is_some_and(too_soon) {

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use tls::{connect_unix, from_unix};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 
-/// How many connections may wait to be accepted.
+/// Maximum length of the accept queue.
 const BACKLOG: u32 = 4096;
 
 /// One address that a URL resolves to.
@@ -28,7 +28,7 @@ impl Endpoint {
                 cuts::passable(*address).await;
                 TcpStream::connect(address).await
             }
-            // The file goes with the process that listened there.
+            // A missing socket file means that the listening process has exited.
             Endpoint::Unix(path) => connect_unix(path).await.map_err(|error| match error.kind() {
                 ErrorKind::NotFound => ErrorKind::ConnectionRefused.into(),
                 _ => error,
@@ -37,7 +37,7 @@ impl Endpoint {
     }
 }
 
-/// Where clients of a Unix socket are.
+/// The remote address reported for Unix socket clients.
 const THIS_MACHINE: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
 /// A listening socket.
@@ -69,12 +69,12 @@ impl Listener {
         }
     }
 
-    /// The next connection, and where it comes from.
+    /// Accepts a connection and returns it with its remote address.
     pub(crate) async fn accept(&self) -> Result<(TcpStream, SocketAddr)> {
         match self {
             Listener::Tcp(listener) => {
                 let (socket, from) = listener.accept().await?;
-                // It fails if the client is gone, which is found out soon enough.
+                // Fails if the client has already disconnected, which later I/O detects.
                 let _ = socket.set_nodelay(true);
                 Ok((socket, from))
             }
@@ -86,7 +86,7 @@ impl Listener {
     }
 }
 
-/// All addresses of a URL. There is no DNS lookup if the host is already an IP address.
+/// Resolves a URL to all of its addresses. Skips DNS if the host is an IP address.
 pub(crate) async fn resolve(url: &Url) -> Result<Vec<Endpoint>> {
     let (host, port) = match url.address() {
         Address::Tcp { host, port } => (host, *port),
@@ -98,13 +98,13 @@ pub(crate) async fn resolve(url: &Url) -> Result<Vec<Endpoint>> {
     Ok(tokio::net::lookup_host((host.as_str(), port)).await?.map(Endpoint::Tcp).collect())
 }
 
-/// A connection to a URL's first address that takes one.
+/// Connects to the first of the URL's addresses that accepts.
 pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
-    let mut last = Error::new(ErrorKind::NotFound, format!("{} has no address", authority(url)));
+    let mut last = Error::new(ErrorKind::NotFound, format!("{} resolves to no address", authority(url)));
     for endpoint in resolve(url).await? {
         match endpoint.connect().await {
             Ok(socket) => {
-                // It fails for Unix sockets, which need none.
+                // Fails on Unix sockets, which do not need it.
                 let _ = socket.set_nodelay(true);
                 return Ok(socket);
             }
@@ -118,7 +118,7 @@ pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
 pub(crate) async fn listen(url: &Url) -> std::result::Result<Vec<Listener>, StartError> {
     let failed = |source| StartError::Listen { url: url.to_string(), source };
     let addresses = match url.address() {
-        // Every address: of both families at once where there is IPv6, as Go does it.
+        // Wildcard host: bind dual-stack if IPv6 is available, as Go does.
         Address::Tcp { host, port } if host.is_empty() => match bind(SocketAddr::from(([0_u16; 8], *port))) {
             Ok(listener) => return Ok(vec![Listener::Tcp(listener)]),
             Err(error) if error.kind() == ErrorKind::AddrInUse => return Err(failed(error)),
@@ -130,7 +130,7 @@ pub(crate) async fn listen(url: &Url) -> std::result::Result<Vec<Listener>, Star
             endpoints.filter_map(|endpoint| if let Endpoint::Tcp(address) = endpoint { Some(address) } else { None }).collect()
         }
     };
-    // `localhost` may be both 127.0.0.1 and ::1; a machine without IPv6 still names the latter.
+    // `localhost` may resolve to both 127.0.0.1 and ::1, even on a host without IPv6.
     let mut listeners = Vec::new();
     let mut last = None;
     for address in addresses {
@@ -146,7 +146,7 @@ pub(crate) async fn listen(url: &Url) -> std::result::Result<Vec<Listener>, Star
     }
 }
 
-/// A socket that a process left when it ended is replaced, as by etcd. One that is in use is not.
+/// Binds a Unix socket. Replaces a stale socket file, as etcd does, but not one that is in use.
 async fn bind_file(path: &Path) -> Result<UnixSocketListener> {
     let is_left = UnixStream::connect(path).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
     if is_left && symlink_metadata(path)?.file_type().is_socket() {
@@ -157,9 +157,9 @@ async fn bind_file(path: &Path) -> Result<UnixSocketListener> {
 
 fn bind(address: SocketAddr) -> Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // A restart does not wait for the connections of the process before it to be forgotten.
+    // Allow a restart while the previous process's connections are in TIME_WAIT.
     socket.set_reuseaddr(true)?;
-    // Accepted connections inherit it: a peer that vanished without a word is noticed in the end.
+    // Accepted connections inherit keepalive, which eventually detects dead peers.
     socket.set_keepalive(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)

@@ -1,4 +1,4 @@
-//! Checks which process answers at a member's own address ([`consensus::AddressProbeResult`]).
+//! Determines which process is serving at a member's advertised address ([`consensus::AddressProbeResult`]).
 
 use super::http::HttpClient;
 use super::identity::incarnation;
@@ -20,27 +20,28 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How long an address may take to answer. The incoming request waits meanwhile.
+/// Timeout for a probe. The incoming request is blocked meanwhile.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// For so long an answer holds: the streams of a process come together, and a copy comes again and again.
+/// Lifetime of a cached result. A process opens its streams together, and a duplicate retries continually.
 const FRESH: Duration = Duration::from_millis(100);
-/// No stream of etcd's. Every release of Quorate refuses it, and says in the answer's headers which process refuses.
+/// Not a valid etcd stream path. Every Quorate release rejects it and identifies its process in the response headers.
 const WHO: &str = "/raft/stream/who";
 
-/// Who calls as a member for so long while nobody answers at the member's address is no member that died since it called.
+/// A caller that retries for this long while the member's address is unresponsive cannot be a member that died just after
+/// connecting.
 const PERSISTENT: Duration = Duration::from_secs(2);
 
 /// Probes one member's address, one probe at a time.
 #[derive(Debug, Default)]
 pub(crate) struct AddressCheck {
     last: tokio::sync::Mutex<Option<(Instant, AddressProbeResult)>>,
-    /// The process that was refused last though nobody answered for the member, and since when.
+    /// The last incarnation rejected while the member's address was unresponsive, and the time of its first rejection.
     unproven: Mutex<Option<(u64, Instant)>>,
 }
 
 impl AddressCheck {
-    /// Who answers at `urls`, over a connection of its own: one that was opened before may lead to a process that is gone. A name that nobody
-    /// knows is looked for at the address that `elsewhere` gives, if it gives one.
+    /// Probes `urls` over new connections, since a pooled one may lead to a dead process. If a host name does not resolve, probes
+    /// the address from `fallback_ip`, if any.
     pub(crate) async fn look(
         &self,
         client: &HttpClient,
@@ -57,9 +58,9 @@ impl AddressCheck {
         home
     }
 
-    /// Whether `caller` goes on calling though nobody answers for the member.
+    /// Returns whether `caller` has kept retrying while the member's address is unresponsive.
     pub(crate) fn persists(&self, caller: u64) -> bool {
-        let mut unproven = self.unproven.lock().expect("nobody panics while holding it");
+        let mut unproven = self.unproven.lock().expect("lock poisoned");
         let since = match *unproven {
             Some((process, since)) if process == caller => since,
             _ => Instant::now(),
@@ -69,7 +70,7 @@ impl AddressCheck {
     }
 }
 
-/// Asks at all URLs at once: a network that is down does not hide who answers on another.
+/// Probes all URLs concurrently, so that an unreachable network does not hide a response on another.
 async fn look(client: &HttpClient, urls: &[Url], elsewhere: Option<IpAddr>, me: NodeId) -> AddressProbeResult {
     let looks = FuturesUnordered::new();
     for url in urls {
@@ -79,8 +80,8 @@ async fn look(client: &HttpClient, urls: &[Url], elsewhere: Option<IpAddr>, me: 
 }
 
 async fn look_at(client: &HttpClient, url: &Url, elsewhere: Option<IpAddr>, me: NodeId) -> AddressProbeResult {
-    // Kubernetes may give a pod its name only once it is ready, which a member is not before it is let in. Then it is to be found at its port
-    // where it calls from.
+    // Kubernetes may publish a pod's DNS name only once it is ready, and a member is not ready until its peers accept it. In that
+    // case, probe the advertised port at the caller's IP address.
     let endpoints = match (resolve(url).await, url.address(), elsewhere) {
         (Ok(endpoints), ..) => endpoints,
         (Err(_), Address::Tcp { port, .. }, Some(ip)) => vec![Endpoint::Tcp(SocketAddr::new(ip, *port))],
@@ -93,7 +94,7 @@ async fn look_at(client: &HttpClient, url: &Url, elsewhere: Option<IpAddr>, me: 
     first_process(answers).await
 }
 
-/// The first process that is named. Nobody is there only if all say so.
+/// Returns the first process identified. Reports that nothing is listening only if all probes agree.
 async fn first_process(mut answers: FuturesUnordered<impl Future<Output = AddressProbeResult>>) -> AddressProbeResult {
     let mut found = AddressProbeResult::Nobody;
     while let Some(home) = answers.next().await {
@@ -117,7 +118,7 @@ async fn ask(client: &HttpClient, url: &Url, endpoint: Endpoint, me: NodeId) -> 
     let request = Request::get(format!("{WHO}/{me}")).header(HOST, authority(url)).body(Empty::<Bytes>::new());
     let Ok(request) = request else { return AddressProbeResult::Unknown };
     let mut answer = pin!(sender.send_request(request));
-    // When the connection ends, what it has read is still to be taken.
+    // The response may still be buffered when the connection closes.
     let answer = tokio::select! {
         answer = &mut answer => answer,
         _ = connection => answer.await,
@@ -143,10 +144,10 @@ mod tests {
     }
 
     fn client() -> HttpClient {
-        HttpClient::new(tls::Connector::new(tls::Settings::default(), None).expect("it reads no files"), PATIENCE)
+        HttpClient::new(tls::Connector::new(tls::Settings::default(), None).expect("default settings read no files"), PATIENCE)
     }
 
-    /// Answers one question, with these headers.
+    /// Serves one request with the given response headers. Returns the port.
     async fn answering(headers: &'static str) -> u16 {
         let listener = TcpListener::bind((HERE, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -162,7 +163,7 @@ mod tests {
     #[tokio::test]
     async fn a_process_says_which_it_is() {
         assert_eq!(at("127.0.0.1", answering("x-quorate-incarnation: 2a\r\n").await).await, AddressProbeResult::Process(42));
-        assert_eq!(at("127.0.0.1", answering("").await).await, AddressProbeResult::Unknown, "a Go member, or something else");
+        assert_eq!(at("127.0.0.1", answering("").await).await, AddressProbeResult::Unknown, "a Go member or an unrelated server");
         let listener = TcpListener::bind((HERE, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         drop(listener);
@@ -171,7 +172,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_name_that_nobody_knows_yet_is_looked_for_where_the_caller_is() {
-        // Too long for a name, so that no name server is asked.
+        // Too long for a DNS label, so no name server is queried.
         let nowhere = "m".repeat(64);
         let port = answering("x-quorate-incarnation: 2a\r\n").await;
         let url = Url::parse(&format!("http://{nowhere}:{port}")).unwrap();

@@ -1,32 +1,31 @@
-//! The memory into which a peer's stream is read. Entries stay there on their way to the log and to other peers.
+//! Read buffers for peer streams. Entries reference these blocks until they are written to the WAL and sent to other peers.
 //!
-//! An entry keeps its whole block alive, and the bounds of queues and caches count the entry only. So blocks are filled without gaps.
-//! Each byte of an entry earns two bytes of credit, and sharing a block costs its size. Without credit, entries are copied out: a rare proposal
-//! among many heartbeats, for example.
+//! An entry pins its whole block, but queue and cache limits count only the entry. Blocks are therefore filled without gaps, and
+//! sharing is limited by credit: each entry byte earns two bytes, and sharing a block costs its size. Without credit, entries are
+//! copied out, as happens to a rare proposal among many heartbeats.
 
 use bytes::{Bytes, BytesMut};
 use raft::{Body, Message};
 
-/// The size of a block.
 pub(crate) const BLOCK_BYTES: usize = 64 << 10;
-/// With less room than this, the next block is begun.
+/// A new block is started when less than this remains.
 const ROOM_MIN: usize = 4 << 10;
-/// A burst pays for at most two later blocks.
+/// A burst earns credit for at most two later blocks.
 const CREDIT_MAX: usize = 2 * BLOCK_BYTES;
 
 /// The read buffer of one stream.
 #[derive(Default)]
 pub(super) struct Blocks {
-    /// What has arrived and was not taken. Its spare capacity is the rest of the current block.
+    /// Received bytes not yet consumed. The spare capacity is the rest of the current block.
     pub(super) unread: BytesMut,
-    /// Bytes of further blocks that entries may keep.
+    /// Bytes of additional blocks that entries may pin.
     credit: usize,
-    /// Entries may keep the current block.
+    /// Whether entries may pin the current block.
     is_shared: bool,
 }
 
 impl Blocks {
-    /// Makes room for a read behind `unread`, which must be shorter than a block. A block that no entry keeps is used again.
+    /// Reserves space for a read after `unread`, which must be shorter than a block. Reuses the block if no entry pins it.
     pub(super) fn make_room(&mut self) {
         if !self.unread.try_reclaim(BLOCK_BYTES - self.unread.len()) && self.unread.capacity() - self.unread.len() < ROOM_MIN {
             let old = std::mem::replace(&mut self.unread, BytesMut::with_capacity(BLOCK_BYTES));
@@ -35,7 +34,7 @@ impl Blocks {
         }
     }
 
-    /// Copies those entries out of their block that may not keep it.
+    /// Copies entries out of their block unless there is credit to pin it.
     pub(super) fn limit_sharing(&mut self, message: &mut Message) {
         match &mut message.body {
             Body::Append { entries, .. } => entries.iter_mut().for_each(|entry| self.share_or_copy(&mut entry.data)),

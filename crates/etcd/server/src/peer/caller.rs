@@ -1,10 +1,10 @@
 //! Verifies that a caller on the peer port is the member that it claims to be.
 //!
 //! ```text
-//!   a request that names a member ──▶ same founding? (circle) ──▶ the process that was known? ──▶ taken
-//!                                          │ no                        │ no: who answers at the member's address? (home)
-//!                                          ▼                           ├─ the caller: it was restarted ──▶ taken
-//!                                       refused                        └─ another, or nobody: a copy ──▶ refused
+//!   request from a member ──▶ same cluster history? ──▶ known incarnation? ──▶ accepted
+//!                                  │ no                    │ no: probe the member's advertised address
+//!                                  ▼                       ├─ the caller responds (a restart) ──▶ accepted
+//!                               rejected                   └─ another process or none (a duplicate) ──▶ rejected
 //! ```
 
 use super::identity::{LISTENS, incarnation};
@@ -17,8 +17,8 @@ use hyper::header::HeaderMap;
 use std::net::SocketAddr;
 use tracing::{debug, warn};
 
-/// Refuses a caller of this cluster that is not the member that it says to be. Who names none, or none that is known, is for others to judge;
-/// a Go member is taken as it comes.
+/// Rejects a caller from this cluster that is not the member it claims to be. A missing or unknown member id is checked
+/// elsewhere. Go members are accepted unverified.
 pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), BirthCheckFailure> {
     let said = |name| headers.get(name).and_then(|value| value.to_str().ok());
     if said(CLUSTER_ID) != Some(format!("{:x}", transport.shared.identity.cluster).as_str()) {
@@ -30,7 +30,7 @@ pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: Sock
     if caller == 0 || peer.link.incarnation() == caller {
         return Ok(());
     }
-    // Fall back to the caller's IP address only while the link is down. If it is up, the member is not where this caller is.
+    // Fall back to the caller's IP address only while the link is down. If it is up, the real member is elsewhere.
     let elsewhere = || (!peer.link.is_up()).then(|| from.ip());
     let home = peer.address_check.look(&transport.shared.client, &peer.urls.all(), elsewhere, transport.shared.identity.me).await;
     if home.is(caller) {
@@ -49,18 +49,19 @@ fn refuse(
 ) -> BirthCheckFailure {
     let name = transport.shared.known_members.name(peer.id);
     let found = match home {
-        AddressProbeResult::Process(process) => format!("process {process:x} answers there"),
-        AddressProbeResult::Nobody => "nobody listens there".to_owned(),
-        AddressProbeResult::Unknown => "nobody answers there".to_owned(),
+        AddressProbeResult::Process(process) => format!("process {process:x} responds there"),
+        AddressProbeResult::Nobody => "nothing is listening there".to_owned(),
+        AddressProbeResult::Unknown => "nothing responds there".to_owned(),
     };
     let listens = listens.map_or(String::new(), |urls| format!(", listening on {urls}"));
     let why = format!(
-        "another process calls itself {name}: process {caller:x} from {}{listens}. A member is whoever answers at its address, and {found}; \
-         nothing is taken from the other. If it runs on a copy of the member's folder, stop it: `quorate restore` gives a copy a life of \
-         its own. If it is the member itself on another machine, tell the cluster with `quorate member update`, or let its address lead there",
+        "another process claims to be {name}: process {caller:x} from {}{listens}. Its messages are rejected, because a \
+         member is identified by its advertised address and {found}. If it runs on a copy of the member's data directory, \
+         stop it; `quorate restore` creates a separate cluster from a copy. If the member has moved to another host, run \
+         `quorate member update` or point its address at that host",
         from.ip()
     );
-    // It may as well have died since it called, or the network may carry one way only for a moment.
+    // The caller may have died since connecting, or there may be a brief one-way partition.
     let certain = matches!(home, AddressProbeResult::Process(_)) || peer.address_check.persists(caller);
     if !certain {
         debug!(peer = %peer.id, "{why}");

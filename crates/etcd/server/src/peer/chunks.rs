@@ -1,10 +1,10 @@
-//! Bytes for a peer that lie in several places, for vectored writes.
+//! A non-contiguous buffer for vectored writes to a peer.
 
 use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
-/// A stretch of a body. No piece is empty.
+/// Part of an HTTP body. No chunk is empty.
 pub(crate) struct Pieces {
     pieces: VecDeque<Bytes>,
     remaining: usize,
@@ -34,7 +34,7 @@ impl Buf for Pieces {
     }
 
     fn advance(&mut self, mut count: usize) {
-        self.remaining = self.remaining.checked_sub(count).expect("no more is sent than there is");
+        self.remaining = self.remaining.checked_sub(count).expect("advanced past the end of the buffer");
         while let Some(first) = self.pieces.front_mut() {
             if count < first.len() {
                 return first.advance(count);

@@ -1,4 +1,4 @@
-//! Connections to other members that `quorate dev` may cut: see [`runtime::cuts`].
+//! Peer connections that `quorate dev` can partition. See [`runtime::cuts`].
 
 use hyper::Uri;
 use hyper_util::rt::TokioIo;
@@ -26,12 +26,12 @@ impl PeerConnector {
     }
 }
 
-/// The way to `host:port`, if it may be cut. `quorate dev` names members by their addresses.
+/// Returns the partition switch for `host:port`, if any. `quorate dev` identifies members by socket address.
 fn way_to(authority: &str) -> Option<CutSwitch> {
     authority.parse().ok().and_then(way)
 }
 
-/// A connection to `host:port`, over which nothing passes while that is cut.
+/// Wraps a connection so that it blocks while `host:port` is partitioned.
 pub(crate) fn held(authority: &str, stream: Stream) -> Stream {
     match way_to(authority) {
         Some(way) => Stream::plain(way.hold(stream)),

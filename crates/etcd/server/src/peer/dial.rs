@@ -26,24 +26,24 @@ use tls::Stream;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
-/// At most so often is one stream dialled, as in etcd.
+/// Minimum interval between dials of one stream, as in etcd.
 const REDIAL: Duration = Duration::from_millis(100);
-/// And one that a stranger refuses, once it has refused so many: only people can change that.
+/// Dial interval after repeated identity check failures, which only an operator can resolve.
 const REDIAL_STRANGER: Duration = Duration::from_secs(1);
 const REFUSALS: u32 = 10;
-/// A stream on which nothing arrives for so long is given up: link heartbeats come three times as often.
+/// Idle timeout of a stream: three link heartbeat intervals.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 type Answer = Response<StreamReader<Stream>>;
 
-/// The reason why a stream could not be opened.
+/// An error opening a stream.
 #[derive(Debug, thiserror::Error)]
 enum DialError {
     #[error("{0}")]
     Tls(std::io::Error),
     #[error("{0}")]
     Connect(std::io::Error),
-    #[error("no connection within {0:?}")]
+    #[error("connection timed out after {0:?}")]
     TimedOut(Duration),
     #[error("{0}")]
     Http(std::io::Error),
@@ -53,12 +53,12 @@ enum DialError {
     Refused { status: StatusCode, text: String },
     #[error(transparent)]
     Rejected(#[from] BirthCheckFailure),
-    #[error("the peer answers for version {0:?}, whose streams differ")]
+    #[error("the peer reports version {0:?}, whose stream protocol is incompatible")]
     Version(String),
 }
 
 impl DialError {
-    /// Whether the two do not work together for what one of them says of itself, and nobody has said so yet.
+    /// Returns whether this is a version or member id mismatch, which is not reported elsewhere.
     fn keeps_apart(&self) -> bool {
         match self {
             DialError::Version(_) => true,
@@ -71,14 +71,14 @@ impl DialError {
 }
 
 impl DialError {
-    /// Whether one of the two does not accept the other's certificate, or the other speaks no TLS: people have to mend that. A server may say so only
-    /// after the handshake.
+    /// Returns whether either side rejected the other's certificate or the peer does not use TLS. Both need operator action. A
+    /// server may report the rejection only after the handshake.
     fn is_distrust(&self) -> bool {
         matches!(self, DialError::Tls(error) | DialError::Http(error) if error.kind() == ErrorKind::InvalidData)
     }
 }
 
-/// Keeps one stream to `peer` open, for ever.
+/// Reads one stream from `peer`, redialing indefinitely.
 pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, kind: StreamType) {
     let mut last_error = String::new();
     let mut strange = 0;
@@ -96,7 +96,7 @@ pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, k
                 if let DialError::Rejected(BirthCheckFailure::Copy(why)) = &error
                     && shared.strangers.note(shared.identity.me, RejectionKind::Copy, why)
                 {
-                    warn!("the cluster takes nothing from this process: {why}");
+                    warn!("the cluster rejects this process: {why}");
                 }
                 if error.keeps_apart() {
                     shared.refused_by(peer.id, url, &error.to_string());
@@ -107,12 +107,12 @@ pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, k
                 if matches!(error, DialError::Removed) {
                     shared.removed.notify_one();
                 }
-                // Each new reason once: a peer that is down for a day does not fill the log.
+                // Log only when the error changes, so that a long outage does not flood the log.
                 let distrust = error.is_distrust();
                 let error = error.to_string();
                 if error != last_error {
                     if distrust {
-                        warn!(peer = %peer.id, %url, error, "cannot speak TLS with another member");
+                        warn!(peer = %peer.id, %url, error, "cannot establish TLS with peer");
                     }
                     debug!(peer = %peer.id, stream = ?kind, %url, error, "could not open a stream");
                     last_error = error;
@@ -143,17 +143,17 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
 fn headers(shared: &TransportState, peer: &Peer, url: &Url) -> HeaderMap {
     let mut headers = HeaderMap::new();
     shared.introduce(&mut headers);
-    headers.insert(RAFT_TO, peer.id.to_string().parse().expect("hex digits make a header"));
+    headers.insert(RAFT_TO, peer.id.to_string().parse().expect("hex digits are a valid header value"));
     if let Ok(host) = authority(url).parse() {
         headers.insert(hyper::header::HOST, host);
     }
     headers
 }
 
-/// Whether the peer agreed to the stream.
+/// Checks that the peer accepted the stream.
 async fn accept(shared: &TransportState, peer: &Peer, answer: Answer) -> Result<Answer, DialError> {
-    // Before 3.0 streams spoke another way; the version decides even before the status (etcd's streamReader.dial).
-    // A refusal that names none, as of a member that is still starting, says nothing of versions.
+    // The stream protocol differed before 3.0, so check the version before the status (etcd's streamReader.dial). Skip the check
+    // for an error response without a version, such as from a member that is still starting.
     let version = answer.headers().get(SERVER_VERSION).and_then(|value| value.to_str().ok());
     if version.is_some() || answer.status().is_success() {
         let version = version.unwrap_or("2.0.0");
@@ -181,7 +181,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
     let mut body = answer.into_body();
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
     let mut refused = RefusedMessageLog::default();
-    // To put a timer off is cheaper than to make one for each frame.
+    // Resetting one timer is cheaper than creating one per frame.
     let mut silence = pin!(sleep(SILENCE_MAX));
     let end = loop {
         silence.as_mut().reset(Instant::now() + SILENCE_MAX);
@@ -204,7 +204,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
             Ok(false) => break StreamEnd::Abandoned,
             Err(error) => {
                 shared.metrics.peer_receive_failed(peer.id);
-                warn!(peer = %peer.id, stream = ?kind, %error, "closing a stream that cannot be understood");
+                warn!(peer = %peer.id, stream = ?kind, %error, "closing a stream that cannot be decoded");
                 break StreamEnd::Abandoned;
             }
         }
@@ -213,24 +213,24 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
     standing.end(end);
 }
 
-/// Logs and counts the messages of one stream whose entries cannot be applied here.
+/// Logs and counts a stream's messages that contain entries this member cannot apply.
 #[derive(Default)]
 struct RefusedMessageLog {
     last: String,
 }
 
 impl RefusedMessageLog {
-    /// Each new reason is logged once: the leader sends the same entry again and again.
+    /// Logs only when the error changes, because the leader keeps resending the entry.
     fn note(&mut self, shared: &TransportState, from: NodeId, why: &Undecodable) {
         shared.metrics.peer_receive_failed(from);
         if self.last != why.0 {
-            warn!(peer = %from, %why, "did not take an entry into the log that could not be applied here");
+            warn!(peer = %from, %why, "rejected a log entry that this member cannot apply");
             self.last.clone_from(&why.0);
         }
     }
 }
 
-/// Hands all whole messages over; false if the link was lost meanwhile.
+/// Delivers all complete messages. Returns false if the link was lost meanwhile.
 async fn deliver(
     shared: &TransportState,
     standing: &OpenStream,
@@ -248,7 +248,7 @@ async fn deliver(
                     continue;
                 }
                 if let Err(why) = validate::check(&envelope.message) {
-                    // The stream stays: heartbeats may come over it.
+                    // Keep the stream open: it may also carry heartbeats.
                     refused.note(shared, envelope.from, &why);
                     continue;
                 }

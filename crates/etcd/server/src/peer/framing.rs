@@ -1,4 +1,4 @@
-//! The two kinds of stream, behind one interface.
+//! A common interface to the framing of both stream types.
 
 use bytes::Bytes;
 use bytes::buf::Limit;
@@ -7,7 +7,7 @@ use etcd_wire::Malformed;
 use etcd_wire::peer::http::StreamType;
 use etcd_wire::peer::{Envelope, ReceivedMessage, frame, msgapp};
 
-/// The writing end of a new connection.
+/// The encoder state of one connection.
 #[derive(Debug)]
 pub(crate) enum Encoder {
     MsgApp(msgapp::Encoder),
@@ -37,7 +37,7 @@ impl Encoder {
     }
 }
 
-/// The reading end of a new connection.
+/// The decoder state of one connection.
 #[derive(Debug)]
 pub(crate) enum Decoder {
     MsgApp(msgapp::Decoder),

@@ -12,30 +12,25 @@ use hyper::{Method, StatusCode};
 use keyspace::{HashKv, KeyspaceError};
 use std::time::Duration;
 
-/// The reason why a member returned no checksum.
+/// An error fetching a peer's hash.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PeerHashError {
-    /// It has compacted that revision.
-    #[error("it has compacted that revision")]
+    #[error("the peer has compacted that revision")]
     Compacted,
-    /// It is not there yet.
-    #[error("it is not at that revision yet")]
+    #[error("the peer has not reached that revision yet")]
     FutureRevision,
-    /// It belongs to another cluster.
-    #[error("it belongs to another cluster")]
+    #[error("the peer belongs to another cluster")]
     OtherCluster,
-    /// It has no address.
-    #[error("it has no URL that can be asked")]
+    #[error("the peer has no usable URL")]
     Nowhere,
-    /// It could not be reached.
     #[error(transparent)]
     Unreached(#[from] HttpError),
-    /// It said something else.
+    /// Any other error response, or an invalid one.
     #[error("{0}")]
     Refused(String),
 }
 
-/// Asks a member at its URLs, one after the other.
+/// Fetches a member's hash, trying its URLs in order.
 pub(crate) async fn ask(
     shared: &TransportState,
     member: NodeId,
@@ -56,9 +51,10 @@ pub(crate) async fn ask(
 
 async fn ask_at(shared: &TransportState, member: NodeId, url: &Url, revision: i64) -> Result<HashKv, PeerHashError> {
     let question = full(json::to_string(&HashKvQuestion { revision }).into());
-    // Go asks by a GET that has a body.
+    // Go etcd uses a GET with a body.
     let mut request = request(Method::GET, url, HASH_KV, question)?;
-    // Without a name: who calls as a member is looked for at the member's address, where nobody answers yet while it compares itself at its start.
+    // Omit the member id. It would trigger a probe of this member's address, which is not yet served during the initial
+    // corruption check.
     shared.identity.put_cluster(request.headers_mut());
     shared.known_members.put_on(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -76,7 +72,7 @@ async fn ask_at(shared: &TransportState, member: NodeId, url: &Url, revision: i6
         status => return Err(PeerHashError::Refused(refusal(status, &body))),
     }
     let answer: HashKvAnswer =
-        json::from_slice("a checksum", &body).map_err(|malformed| PeerHashError::Refused(malformed.to_string()))?;
+        json::from_slice("a HashKV response", &body).map_err(|malformed| PeerHashError::Refused(malformed.to_string()))?;
     Ok(HashKv {
         revision: answer.header.revision,
         hash: answer.hash,
@@ -85,18 +81,18 @@ async fn ask_at(shared: &TransportState, member: NodeId, url: &Url, revision: i6
     })
 }
 
-/// The revision that a question asks for.
+/// Parses the revision from a request body.
 pub(crate) fn asked(body: &Bytes) -> Option<i64> {
-    json::from_slice::<HashKvQuestion>("a question for a checksum", body).ok().map(|question| question.revision)
+    json::from_slice::<HashKvQuestion>("a HashKV request", body).ok().map(|question| question.revision)
 }
 
-/// The answer: as Go's json.Marshal writes it.
+/// Encodes the response as Go's json.Marshal does.
 pub(crate) fn answer(hash: &HashKv) -> String {
     let HashKv { revision, hash, compact_revision, .. } = *hash;
     json::to_string(&HashKvAnswer { header: HashKvHeader { revision }, hash, compact_revision })
 }
 
-/// The text of a refusal, by which Go knows it.
+/// Returns the error text that Go members match on.
 pub(crate) fn words(error: &KeyspaceError) -> &'static str {
     match error {
         KeyspaceError::Compacted => "mvcc: required revision has been compacted",

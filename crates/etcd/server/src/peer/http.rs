@@ -1,4 +1,4 @@
-//! Plain HTTP/1.1 requests to other members: messages without a stream, snapshots, and questions.
+//! One-off HTTP/1.1 requests to peers: messages without a stream, snapshots and queries.
 
 use super::connector::{PeerConnector, held};
 use bytes::Bytes;
@@ -16,9 +16,9 @@ use tokio::net::TcpStream;
 /// The body of a request to a peer.
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, std::io::Error>;
 
-/// The largest answer that is read, but for those that may be larger.
+/// Default maximum size of a response body.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
-/// Idle connections go after this long, which is when etcd's listeners close them.
+/// Idle timeout for pooled connections, matching etcd's listeners.
 const IDLE: Duration = Duration::from_secs(5);
 
 /// Sends requests to other members over pooled connections.
@@ -33,7 +33,7 @@ pub(crate) struct HttpClient {
 pub(crate) enum HttpError {
     #[error("{0}")]
     Failed(String),
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     TimedOut(Duration),
 }
 
@@ -44,7 +44,7 @@ impl HttpClient {
         HttpClient { client, tls }
     }
 
-    /// Speaks over a connection to `url` as is spoken there.
+    /// Wraps a socket connected to `url`, performing the TLS handshake if the scheme requires it.
     pub(crate) async fn speak(&self, url: &Url, socket: TcpStream) -> std::io::Result<Stream> {
         self.greet(url, socket).await.map(|stream| held(&authority(url), stream))
     }
@@ -60,12 +60,12 @@ impl HttpClient {
         self.tls.connect(socket, host).await
     }
 
-    /// Asks and waits for the head of the answer.
+    /// Sends a request and waits for the response headers.
     pub(crate) async fn ask(&self, request: Request<RequestBody>) -> Result<Response<Incoming>, HttpError> {
         self.client.request(request).await.map_err(|error| HttpError::Failed(with_causes(&error)))
     }
 
-    /// Gets `path` from `url` whole.
+    /// Sends a GET request and reads the full response.
     pub(crate) async fn get(&self, url: &Url, path: &str, patience: Duration) -> Result<(Response<()>, Bytes), HttpError> {
         let request = request(Method::GET, url, path, empty())?;
         let answer = async { whole(self.ask(request).await?).await };
@@ -73,7 +73,6 @@ impl HttpClient {
     }
 }
 
-/// A request to `path` at `url`.
 pub(crate) fn request(method: Method, url: &Url, path: &str, body: RequestBody) -> Result<Request<RequestBody>, HttpError> {
     Request::builder()
         .method(method)
@@ -82,29 +81,27 @@ pub(crate) fn request(method: Method, url: &Url, path: &str, body: RequestBody) 
         .map_err(|error| HttpError::Failed(error.to_string()))
 }
 
-/// An answer with all its bytes.
+/// Reads the full response, up to the default size limit.
 pub(crate) async fn whole(answer: Response<Incoming>) -> Result<(Response<()>, Bytes), HttpError> {
     whole_up_to(ANSWER_BYTES_MAX, answer).await
 }
 
-/// An answer with all its bytes, if they are no more than `most`.
+/// Reads the full response. Fails if the body exceeds `bytes_max`.
 pub(crate) async fn whole_up_to(most: usize, answer: Response<Incoming>) -> Result<(Response<()>, Bytes), HttpError> {
     let (head, body) = answer.into_parts();
     let body = Limited::new(body, most).collect().await.map_err(|error| HttpError::Failed(error.to_string()))?;
     Ok((Response::from_parts(head, ()), body.to_bytes()))
 }
 
-/// A body of these bytes.
 pub(crate) fn full(bytes: Bytes) -> RequestBody {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
-/// No body.
 pub(crate) fn empty() -> RequestBody {
     full(Bytes::new())
 }
 
-/// What an answer that is not the wanted one says, for the log.
+/// Formats an unexpected response for the log.
 pub(crate) fn refusal(status: StatusCode, body: &[u8]) -> String {
     format!("{status}: {}", String::from_utf8_lossy(body).trim_end())
 }

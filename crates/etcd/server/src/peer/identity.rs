@@ -7,20 +7,21 @@ use etcd_wire::version::{MIN_CLUSTER, SERVER};
 use hyper::header::{HeaderMap, HeaderValue};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
-/// Ours: differs whenever the member's process is another than before. Go members neither send nor mind it.
+/// Quorate extension: a value that changes with every process start. Go members do not send it and ignore it.
 const INCARNATION: &str = "x-quorate-incarnation";
 
-/// Ours: where the process listens for other members. Another than `X-PeerURLs` if it runs on a copy of a member's folder.
+/// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a copy of a member's data
+/// directory.
 pub(crate) const LISTENS: &str = "x-quorate-listens";
 
-/// Quorate's own header: the log index as of which the sender knows `X-PeerURLs`. The URLs with the higher index win.
+/// Quorate extension: the log index as of which `X-PeerURLs` is valid. The URLs with the higher index win.
 const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 
 /// The peer URLs of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct PeerUrlsAtIndex {
     pub(crate) urls: Vec<Url>,
-    /// Up to which entry of the log that is known.
+    /// The log index as of which `urls` is valid.
     pub(super) as_of: u64,
 }
 
@@ -35,7 +36,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// A member that others find at `peer_urls`, as of the entry `as_of`, and whose process listens for them at `listens`.
+    /// `peer_urls` are the advertised URLs as of log index `as_of`.
     pub(crate) fn new(
         me: NodeId,
         cluster: u64,
@@ -47,26 +48,25 @@ impl Identity {
         Identity { me, cluster, incarnation, peer_urls, listens: joined(listens) }
     }
 
-    /// This member is found at `urls`, as of the entry `as_of`.
+    /// Updates the advertised URLs as of log index `as_of`.
     pub(super) fn move_to(&self, urls: &[Url], as_of: u64) {
-        let mut known = self.peer_urls.write().expect("nobody panics while holding it");
-        // Until it has read of itself in the log, it knows its URLs from its start.
+        let mut known = self.peer_urls.write().expect("lock poisoned");
+        // Keep the startup URLs until this member appears in the log.
         if !urls.is_empty() {
             known.urls = urls.to_vec();
         }
         known.as_of = as_of;
     }
 
-    /// Up to which entry of the log this member knows the members' URLs.
+    /// Returns the log index as of which this member knows the peer URLs.
     pub(super) fn urls_as_of(&self) -> u64 {
         self.peer_urls().as_of
     }
 
     fn peer_urls(&self) -> RwLockReadGuard<'_, PeerUrlsAtIndex> {
-        self.peer_urls.read().expect("nobody panics while holding it")
+        self.peer_urls.read().expect("lock poisoned")
     }
 
-    /// The headers of a request to another member.
     pub(crate) fn put_on_request(&self, headers: &mut HeaderMap) {
         headers.insert(SERVER_FROM, text(&self.me));
         headers.insert(SERVER_VERSION, HeaderValue::from_static(SERVER));
@@ -79,7 +79,7 @@ impl Identity {
         headers.insert(LISTENS, text(&self.listens));
     }
 
-    /// The headers of an answer on `/raft*`; streams say the version, too.
+    /// Adds the headers of a `/raft*` response. Stream responses also carry the version and the incarnation.
     pub(crate) fn put_on_answer(&self, headers: &mut HeaderMap, stream: bool) {
         self.put_cluster(headers);
         if stream {
@@ -88,25 +88,25 @@ impl Identity {
         }
     }
 
-    /// Says which cluster is meant, and nothing of who says it.
+    /// Adds the cluster id without identifying the sender.
     pub(crate) fn put_cluster(&self, headers: &mut HeaderMap) {
         headers.insert(CLUSTER_ID, text(&format_args!("{:x}", self.cluster)));
     }
 
-    /// Whether a request with these headers comes from a member of this cluster that can work with this one.
+    /// Checks that a request comes from a compatible member of this cluster.
     pub(crate) fn check(&self, headers: &HeaderMap) -> Result<(), Refusal> {
-        // A header that is no text is one that says nonsense, not one that is missing.
+        // Treat a non-text header as invalid rather than missing.
         let said = |name| headers.get(name).map(|value| value.to_str().unwrap_or(""));
         check(said(SERVER_VERSION), said(MIN_CLUSTER_VERSION), said(CLUSTER_ID), self.cluster)
     }
 }
 
-/// What the other side says of its process; 0 if it does not.
+/// Returns the sender's incarnation, or 0 if it sent none.
 pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
     headers.get(INCARNATION).and_then(|value| u64::from_str_radix(value.to_str().ok()?, 16).ok()).unwrap_or(0)
 }
 
-/// Where the sender of these headers says that it is found. Go members do not say as of when.
+/// Returns the sender's advertised URLs. Go members send no index.
 pub(crate) fn urls_said(headers: &HeaderMap) -> Option<PeerUrlsAtIndex> {
     let said = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let urls: Vec<Url> = said(PEER_URLS)?.split(',').map(Url::parse).collect::<Result<_, _>>().ok()?;
@@ -118,7 +118,7 @@ fn joined(urls: &[Url]) -> String {
 }
 
 fn text(value: &impl ToString) -> HeaderValue {
-    // URLs may hold what no header can; then the header says nothing.
+    // A URL may contain characters that are invalid in a header. Send an empty value in that case.
     HeaderValue::from_str(&value.to_string()).unwrap_or(HeaderValue::from_static(""))
 }
 

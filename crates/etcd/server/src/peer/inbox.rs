@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-/// The most bytes of one peer's messages that wait for the protocol. A reader that would exceed it stops reading, and TCP tells the
-/// sender.
+/// Maximum queued message bytes per peer. At the limit the reader stops, and TCP applies backpressure to the sender.
 const UNREAD_BYTES_MAX: usize = 16 << 20;
 
 /// An event from the transport to the protocol.
@@ -37,12 +36,12 @@ pub(crate) enum PeerEvent {
         message: Message,
         turn: IncomingSnapshotPermit,
     },
-    /// A peer is so far away that the election timeout may be too short.
+    /// The round-trip time to a peer may be too high for the election timeout.
     Far {
         peer: NodeId,
         round_trip: Duration,
     },
-    /// This was found where a leader should be that says nothing.
+    /// The result of probing a silent leader.
     Seen {
         peer: NodeId,
         sight: SilentLeaderDiagnosis,
@@ -63,19 +62,19 @@ pub(crate) struct PerPeerInboxSender {
 }
 
 impl PerPeerInboxSender {
-    /// An inbox of its own bound that ends in `events`.
+    /// Creates a sender to `events` with a separate byte limit.
     pub(crate) fn new(events: mpsc::UnboundedSender<PeerEvent>) -> PerPeerInboxSender {
         PerPeerInboxSender { events, room: Arc::new(Semaphore::new(UNREAD_BYTES_MAX)) }
     }
 
-    /// Waits until `bytes` more may be unread.
+    /// Reserves `bytes` of inbox space, waiting if necessary.
     pub(crate) async fn room(&self, bytes: usize) -> InboxSpace {
-        let bytes = u32::try_from(bytes.min(UNREAD_BYTES_MAX)).expect("the bound fits");
-        let permit = self.room.clone().acquire_many_owned(bytes).await.expect("never closed");
+        let bytes = u32::try_from(bytes.min(UNREAD_BYTES_MAX)).expect("limit fits in u32");
+        let permit = self.room.clone().acquire_many_owned(bytes).await.expect("semaphore is never closed");
         InboxSpace { _permit: permit }
     }
 
-    /// Hands an event over. Whether the protocol still runs is nothing that a connection could act on.
+    /// Queues an event. Send errors are ignored, since a connection cannot act on the protocol loop having exited.
     pub(crate) fn put(&self, event: PeerEvent) {
         let _ = self.events.send(event);
     }

@@ -1,8 +1,8 @@
-//! Tracks the members that belong to the same founding of the cluster as this member.
+//! Tracks which members descend from the same cluster bootstrap as this member.
 //!
-//! On every request and every answer between members each side says which births it knows ([`consensus::Births`]). New births are
-//! written to disk before any message from that peer is accepted. Go members and earlier releases send no births, and are accepted
-//! without this check.
+//! Every peer request and response carries the data directory ids that its sender knows ([`consensus::DirIds`]). New ids are
+//! persisted before any message from that peer is accepted. Go members and earlier releases send no ids and are accepted without
+//! this check.
 
 use super::rejected::{RejectedPeers, RejectionKind};
 use crate::disk::LogCommand;
@@ -16,13 +16,13 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard};
 use tokio::sync::{oneshot, watch};
 use tracing::warn;
 
-/// The births that this member knows, in memory and on its disk.
+/// The data directory ids that this member knows, in memory and on disk.
 #[derive(Debug)]
 pub(crate) struct BirthRegistry {
-    /// What each member is called, this one among them.
+    /// Display names of all members, including the local one.
     names: RwLock<SmallMap<NodeId, String>>,
     known: Mutex<Births>,
-    /// One change of the file at a time.
+    /// The lock serializes writes to the file.
     file: tokio::sync::Mutex<Arc<BirthsFile>>,
     /// The channel to the log thread, which writes the file. It is set once that thread runs.
     writer: OnceLock<Sender<LogCommand>>,
@@ -30,25 +30,25 @@ pub(crate) struct BirthRegistry {
     strangers: RejectedPeers,
 }
 
-/// The status with which a copy of a member is refused.
+/// The status used to reject a duplicate of a member.
 pub(crate) const COPY: StatusCode = StatusCode::CONFLICT;
 
-/// The reason why no data may be exchanged with a peer, with a message for the operator.
+/// A failed peer identity check, with a message for the operator. No data may be exchanged with the peer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(crate) enum BirthCheckFailure {
-    /// It belongs to another founding.
+    /// The peer descends from a different bootstrap.
     #[error("{0}")]
     OtherHistory(String),
-    /// It is not the process of the member that it says to be.
+    /// The process is not the member that it claims to be.
     #[error("{0}")]
     Copy(String),
-    /// It is not known what it is.
+    /// The check could not be completed.
     #[error("{0}")]
     Unclear(String),
 }
 
 impl BirthCheckFailure {
-    /// Never 403 or 410, which Go members take for their removal.
+    /// Never 403 or 410, which a Go member interprets as its own removal.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
             BirthCheckFailure::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
@@ -59,7 +59,6 @@ impl BirthCheckFailure {
 }
 
 impl BirthRegistry {
-    /// Of members that are called by these names.
     pub(crate) fn new(
         names: SmallMap<NodeId, String>,
         file: BirthsFile,
@@ -76,32 +75,31 @@ impl BirthRegistry {
         }
     }
 
-    /// From now on what is new is written by the log's thread. Until then members are only asked, and nobody needs to be remembered.
+    /// Starts persisting new ids through the log thread. Until then this member only queries its peers, so no ids need to be
+    /// recorded.
     pub(crate) fn written_by(&self, writer: Sender<LogCommand>) {
-        // A second writer would be the same.
+        // There is only one writer, so repeated calls can be ignored.
         let _ = self.writer.set(writer);
     }
 
-    /// The members are called by these names from now on.
     pub(super) fn call(&self, names: SmallMap<NodeId, String>) {
-        *self.names.write().expect("nobody panics while holding it") = names;
+        *self.names.write().expect("lock poisoned") = names;
     }
 
-    /// How many members there are.
     pub(super) fn count(&self) -> usize {
         self.names().len()
     }
 
     fn names(&self) -> RwLockReadGuard<'_, SmallMap<NodeId, String>> {
-        self.names.read().expect("nobody panics while holding it")
+        self.names.read().expect("lock poisoned")
     }
 
-    /// What a member is called, for people.
+    /// Returns a member's display name.
     pub(crate) fn name(&self, member: NodeId) -> String {
         self.names().get(&member).cloned().unwrap_or_else(|| format!("member {member}"))
     }
 
-    /// The same without its id and URLs, where there is little room.
+    /// Like [`Self::name`], without the id and URLs.
     pub(crate) fn short_name(&self, member: NodeId) -> String {
         match self.names().get(&member).and_then(|name| name.rsplit_once(" (")) {
             Some((name, _)) => name.to_owned(),
@@ -109,7 +107,7 @@ impl BirthRegistry {
         }
     }
 
-    /// A sentence with the members' names in place of their ids.
+    /// Replaces the member ids in `text` with display names.
     pub(crate) fn in_names(&self, sentence: &str) -> String {
         self.names()
             .iter()
@@ -117,37 +115,36 @@ impl BirthRegistry {
             .fold(sentence.to_owned(), |told, (id, name)| told.replace(&id.to_string(), name))
     }
 
-    /// Whether this is a member's id.
     pub(crate) fn knows(&self, member: NodeId) -> bool {
         self.names().contains_key(&member)
     }
 
-    /// Says what is known here.
+    /// Adds the known data directory ids to `headers`.
     pub(crate) fn put_on(&self, headers: &mut HeaderMap) {
-        let births = HeaderValue::from_str(&self.known().to_string()).expect("digits and punctuation");
+        let births = HeaderValue::from_str(&self.known().to_string()).expect("digits and punctuation are a valid header value");
         headers.insert(BIRTHS, births);
     }
 
-    /// Meets `peer`, which says this of itself. Returns once what it added is durable.
+    /// Checks the data directory ids in `peer`'s headers and merges them. Returns once any new ids are durable.
     pub(crate) async fn meet(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
         let Some(said) = headers.get(BIRTHS) else { return Ok(()) };
         let theirs = said.to_str().ok().and_then(Births::parse);
         let theirs = theirs.ok_or_else(|| {
-            BirthCheckFailure::Unclear(format!("{BIRTHS}: {said:?} is no list of id=birth in hexadecimal digits"))
+            BirthCheckFailure::Unclear(format!("invalid {BIRTHS} header {said:?}: expected a list of hexadecimal member-id=directory-id pairs"))
         })?;
-        // Ignore the births of nodes that are not members.
+        // Ignore the ids of nodes that are not members.
         let theirs = theirs.among(|member| self.knows(member));
         if !self.joined(&theirs, peer)?.1 {
             self.strangers.reconciled(peer);
             return Ok(());
         }
         let file = self.file.lock().await;
-        // Others may have added to it meanwhile.
+        // Merge again: another task may have added ids before the lock was acquired.
         let (both, more) = self.joined(&theirs, peer)?;
         if let Some(writer) = self.writer.get().filter(|_| more) {
             let (done, kept) = oneshot::channel();
             let _ = writer.send(LogCommand::Remember { file: file.clone(), births: both.clone(), done });
-            // A disk that fails stops the member.
+            // A disk failure stops the member.
             kept.await.map_err(|_| BirthCheckFailure::Unclear("this member is stopping".to_owned()))?;
             *self.known() = both;
             self.grown.send_replace(());
@@ -155,7 +152,7 @@ impl BirthRegistry {
         Ok(())
     }
 
-    /// What both know, and whether that is more than is known here.
+    /// Returns the union of both sets of ids, and whether it contains new ones.
     fn joined(&self, theirs: &Births, peer: NodeId) -> Result<(Births, bool), BirthCheckFailure> {
         let known = self.known();
         match known.meet(theirs) {
@@ -164,7 +161,7 @@ impl BirthRegistry {
                 Ok((both, more))
             }
             Err(difference) => {
-                // If several births differ, prefer to report the peer's own, so that the report is the same each time.
+                // If several ids differ, prefer the peer's own, so that the report is stable.
                 let own = known.get(peer).zip(theirs.get(peer)).filter(|(here, there)| here != there);
                 let difference = own.map_or(difference, |(here, there)| BirthMismatch { member: peer, here, there });
                 drop(known);
@@ -176,12 +173,13 @@ impl BirthRegistry {
     fn part(&self, peer: NodeId, difference: BirthMismatch) -> BirthCheckFailure {
         let BirthMismatch { member, here, there } = difference;
         let name = self.name(peer);
-        let whose = if member == peer { "its disk".to_owned() } else { format!("the disk of {}", self.name(member)) };
+        let whose = if member == peer { "its data directory id".to_owned() } else { format!("the data directory id of {}", self.name(member)) };
         let why = format!(
-            "{name} belongs to another history of this cluster, which was founded anew after disks were lost: {whose} is {here} as known here, \
-             and {there} as known there. Neither member takes anything from the other, and the data here stay as they are. Decide which \
-             history goes on: a member of the other one joins it once its folder was put aside and it is started on an empty one; \
-             `quorate restore` makes a cluster of its own of what a folder holds"
+            "{name} has a different history of this cluster, which was re-bootstrapped after disks were lost: {whose} is \
+             {here} according to this member and {there} according to the peer. The two members reject each other's \
+             messages, and local data is unchanged. Decide which history to keep. To rejoin a member from the other one, \
+             move its data directory aside and start it with an empty one; `quorate restore` creates a separate cluster from \
+             a data directory"
         );
         if self.strangers.note(peer, RejectionKind::OtherHistory, &why) {
             warn!(peer = %peer, "{why}");
@@ -189,17 +187,17 @@ impl BirthRegistry {
         BirthCheckFailure::OtherHistory(why)
     }
 
-    /// Tells whenever more is known than before.
+    /// Returns a receiver that is notified whenever ids are added.
     pub(crate) fn growth(&self) -> watch::Receiver<()> {
         self.grown.subscribe()
     }
 
     fn known(&self) -> MutexGuard<'_, Births> {
-        self.known.lock().expect("nobody panics while holding it")
+        self.known.lock().expect("lock poisoned")
     }
 }
 
-/// The births that an answer names.
+/// Parses the data directory ids in a response's headers.
 pub(crate) fn said(headers: &HeaderMap) -> Option<Births> {
     headers.get(BIRTHS)?.to_str().ok().and_then(Births::parse)
 }

@@ -1,6 +1,6 @@
-//! Probes a silent leader to find out whether its process is gone, hung or unreachable.
+//! Probes a silent leader to find out whether its process is dead, hung or unreachable.
 //!
-//! Nothing is decided by it. It is written down for people, who may not have the leader's own journal.
+//! The result is diagnostic only. It is recorded for operators, who may not have the leader's journal.
 
 use super::Transport;
 use super::inbox::PeerEvent;
@@ -15,16 +15,16 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::timeout;
 
-/// How long a connection may take, and then an answer.
+/// Timeout for connecting, and separately for the response.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Looks at `peer` and tells of it.
+/// Probes `peer` and reports the result to `events`.
 pub(crate) async fn look(transport: Arc<Transport>, peer: NodeId, events: UnboundedSender<PeerEvent>) {
     let Some(urls) = transport.peer(peer).map(|peer| peer.urls.all()) else { return };
     let mut sight = None;
     for url in &urls {
         let found = look_at(&transport, url).await;
-        // Any address at which it answers says more than one at which it does not.
+        // A URL that responds is more informative than one that does not.
         let is_more = |known: SilentLeaderDiagnosis| {
             matches!(found, SilentLeaderDiagnosis::Answers(_)) || known == SilentLeaderDiagnosis::Gone
         };
@@ -33,7 +33,7 @@ pub(crate) async fn look(transport: Arc<Transport>, peer: NodeId, events: Unboun
         }
     }
     if let Some(sight) = sight {
-        // A protocol that is gone writes nothing down.
+        // The send fails only if the protocol loop has exited.
         let _ = events.send(PeerEvent::Seen { peer, sight });
     }
 }

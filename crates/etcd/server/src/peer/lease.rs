@@ -1,7 +1,7 @@
-//! Lease queries between members: a follower asks the leader (Go's server/lease/leasehttp).
+//! Lease queries that a follower forwards to the leader (Go's server/lease/leasehttp).
 //!
-//! A POST each, the bodies protobuf. What the leader refuses says why in a line of text, as Go's http.Error writes it; 404 is the
-//! one refusal that is an answer: there is no such lease.
+//! Each is a POST with protobuf bodies. Errors are one line of text, as written by Go's http.Error. A 404 is a definitive result:
+//! the lease does not exist.
 
 use super::TransportState;
 use super::http::{HttpError, full, request, whole_up_to};
@@ -16,10 +16,10 @@ use keyspace::TimeToLiveAnswer;
 use prost::Message;
 use tracing::debug;
 
-/// The largest answer that is read: a lease's keys are in it, which may be a million short ones.
+/// Maximum response size. A response may list a million short keys attached to one lease.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
-/// Asks `leader` at `url`; `None` if it does not say.
+/// Sends a query to `leader` at `url`. Returns `None` if there is no usable response.
 pub(crate) async fn ask(shared: &TransportState, leader: NodeId, url: &Url, question: LeaseQuery) -> Option<LeaderReply> {
     let to = (leader, url);
     match question {
@@ -41,7 +41,7 @@ fn lease(answer: pb::LeaseTimeToLiveResponse) -> LeaderReply {
     LeaderReply::Lease(TimeToLiveAnswer { id, granted_ttl, remaining_ttl: 0, left: Some(ttl), keys })
 }
 
-/// The word that an answer or a refusal stands for, if there is one.
+/// Posts `body` and maps the response to a [`LeaderReply`], if possible.
 async fn post<A: Message + Default>(
     shared: &TransportState,
     (leader, url): (NodeId, &Url),
@@ -60,35 +60,31 @@ async fn post<A: Message + Default>(
     let (head, body) = match answered.await {
         Ok(answer) => answer,
         Err(error) => {
-            debug!(%url, path, %error, "could not ask the leader about a lease");
+            debug!(%url, path, %error, "failed to forward a lease query to the leader");
             return None;
         }
     };
     match head.status() {
         StatusCode::OK => A::decode(body).ok().and_then(word),
         StatusCode::NOT_FOUND => Some(LeaderReply::NoLease),
-        // Go's leaders say so, too, after a second.
+        // Go leaders also return this status, after one second.
         StatusCode::REQUEST_TIMEOUT => Some(LeaderReply::Expired),
         status => {
-            debug!(%url, path, %status, text = %String::from_utf8_lossy(&body).trim_end(), "the leader said nothing about a lease");
+            debug!(%url, path, %status, text = %String::from_utf8_lossy(&body).trim_end(), "the leader rejected a lease query");
             None
         }
     }
 }
 
-/// A query about a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LeaseQuery {
-    /// A sign of life.
+    /// A keep-alive.
     Renew {
-        /// For which lease.
         id: i64,
     },
-    /// How long it has left.
     Look {
-        /// Which lease.
         id: i64,
-        /// With its keys.
+        /// Whether to list the attached keys.
         keys: bool,
     },
 }
@@ -96,12 +92,12 @@ pub(crate) enum LeaseQuery {
 /// The leader's reply to a lease query.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum LeaderReply {
-    /// There is no such lease.
+    /// The lease does not exist.
     NoLease,
-    /// It lives for so many seconds from now on.
+    /// The new TTL, in seconds.
     Renewed(i64),
     /// The lease has expired but is not revoked yet. A lagging leader gives the same reply. The caller should retry.
     Expired,
-    /// It is like this; how long it has left is known.
+    /// The lease's details, including its remaining TTL.
     Lease(TimeToLiveAnswer),
 }

@@ -1,16 +1,16 @@
 //! Detects from a peer's connections whether its process is running.
 //!
-//! A link stands as long as any stream between two members does. When one ends by FIN or RST, every address of the peer is tried
-//! at once: if each refuses the connection, no process listens there any more, and the link is *refused*. That is how a follower
-//! learns of its leader's death a thousand times sooner than by silence.
+//! A link is up while any stream between the two members is open. When a stream ends with FIN or RST, all of the peer's addresses
+//! are probed immediately. If every connection is refused, the process is dead and the link is reported as *refused*. A follower
+//! thus detects a leader crash a thousand times sooner than by timeout.
 //!
 //! ```text
-//!              a stream stands                     a stream ends
+//!              a stream opens                      a stream ends
 //!   down ─────────────────────────▶ up ──────────────────────────────▶ probing
 //!    ▲  ▲                           ▲ ▲                                   │
-//!    │  │      (Connected)          │ └──── others stand, someone listens ┤
-//!    │  │                           └────── a new stream stands ──────────┤
-//!    │  └───────────── (Disconnected: Lost) ──── none stands, someone ────┤
+//!    │  │      (Connected)          │ └──── others open, peer listening ──┤
+//!    │  │                           └────── a new stream opens ───────────┤
+//!    │  └───────────── (Disconnected: Lost) ─ none open, peer listening ──┤
 //!    └──────────────── (Disconnected: Refused) ─ every address refuses ───┘
 //! ```
 
@@ -28,8 +28,8 @@ use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// A dying process closes its sockets one after the other, and its listener may be the last: who still accepts is asked again
-/// after these pauses.
+/// Delays before re-probing a peer that still accepts connections. An exiting process may close its listener after its other
+/// sockets.
 const SECOND_LOOKS: [Duration; 4] =
     [Duration::from_millis(1), Duration::from_millis(4), Duration::from_millis(20), Duration::from_millis(60)];
 
@@ -46,18 +46,18 @@ pub(crate) struct Link {
 
 #[derive(Debug, Default)]
 struct State {
-    /// As it was reported.
+    /// The link state as last reported to the protocol.
     link: SinglePeerLinkTracker,
-    /// Streams of this generation.
+    /// Number of open streams in the current generation.
     standing: usize,
-    /// A stream was ended by the other side since the link last stood whole, and nobody knows yet whether it was its death.
+    /// The peer closed a stream and none has opened since, so its process may have died.
     suspected: bool,
     probing: bool,
-    /// Since when it has been up.
+    /// When the link came up.
     since: Option<Instant>,
 }
 
-/// An open stream. [`OpenStream::end`] reports its end; if that is not called, the drop does.
+/// An open stream. Its end is reported by [`OpenStream::end`] or on drop.
 #[derive(Debug)]
 pub(crate) struct OpenStream {
     link: Arc<Link>,
@@ -68,9 +68,9 @@ pub(crate) struct OpenStream {
 /// How a stream ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum StreamEnd {
-    /// By FIN or RST.
+    /// The peer sent FIN or RST.
     Closed,
-    /// By silence, or because this side had enough of it.
+    /// The stream timed out or was closed locally.
     Abandoned,
 }
 
@@ -85,10 +85,11 @@ impl Link {
         Arc::new(Link { peer, urls, dial_timeout, inbox, panic_watch, state: Mutex::default() })
     }
 
-    /// A stream to or from the peer's process `incarnation` stands now.
+    /// Registers a new stream to or from the peer's process `incarnation`.
     pub(crate) fn stand(self: &Arc<Link>, incarnation: u64) -> OpenStream {
         let mut state = self.state();
-        // Another process than the one before, perhaps of the other kind: the old one is gone, even if its streams have not ended here yet.
+        // The peer's process was replaced, possibly by the other implementation. The old one is dead even if its streams still
+        // look open.
         if state.link.is_up() && incarnation != state.link.incarnation() {
             self.report_down(&mut state, LinkLoss::Lost);
         }
@@ -102,7 +103,7 @@ impl Link {
         OpenStream { link: self.clone(), generation: state.link.generation(), end: StreamEnd::Closed }
     }
 
-    /// Hands over a message that the peer's process `incarnation` sent in a request of its own, beside all streams.
+    /// Delivers a message that the peer's process `incarnation` sent by POST.
     pub(crate) async fn deliver_posted(&self, envelope: Envelope, incarnation: u64) {
         let Envelope { from, message, .. } = envelope;
         let generation = self.state().link.generation();
@@ -113,43 +114,41 @@ impl Link {
         }
     }
 
-    /// Says that the peer's snapshot is here whole.
+    /// Reports that a snapshot from the peer has been fully received.
     pub(crate) fn snapshot_arrived(&self, envelope: Envelope, turn: IncomingSnapshotPermit) {
         self.inbox.put(PeerEvent::SnapshotArrived { from: envelope.from, message: envelope.message, turn });
     }
 
-    /// A word to the peer and back takes longer than elections bear.
+    /// Reports a round-trip time that is too high for the election timeout.
     pub(crate) fn is_far(&self, round_trip: Duration) {
         self.inbox.put(PeerEvent::Far { peer: self.peer, round_trip });
     }
 
-    /// To whom it leads.
     pub(crate) fn peer(&self) -> NodeId {
         self.peer
     }
 
-    /// The peer's process, as it names itself: 0 for a Go member, and before any stream stood.
+    /// Returns the peer's incarnation, which is 0 for a Go member and before the first stream opens.
     pub(crate) fn incarnation(&self) -> u64 {
         self.state().link.incarnation()
     }
 
-    /// Whether any stream to or from the peer stands.
+    /// Returns whether any stream to or from the peer is open.
     pub(crate) fn is_up(&self) -> bool {
         self.state().link.is_up()
     }
 
-    /// What is known of it.
     pub(super) fn seen(&self) -> LinkState {
         self.state().link.state()
     }
 
-    /// For how long it has been up, if it is.
+    /// Returns `None` if the link is down.
     pub(crate) fn stands_for(&self) -> Option<Duration> {
         let state = self.state();
         state.since.filter(|_| state.link.is_up()).map(|since| since.elapsed())
     }
 
-    /// The peer turned out to belong to another founding of the cluster: what stands between the two is void.
+    /// Takes the link down and invalidates its streams, for example because the peer has a different cluster history.
     pub(crate) fn part(&self) {
         let mut state = self.state();
         if state.link.is_up() {
@@ -157,7 +156,7 @@ impl Link {
         }
     }
 
-    /// Dialling the peer was refused. If its streams ended before, this may be the proof that its process is gone.
+    /// Handles a refused dial. If the peer's streams have already closed, its process may be dead.
     pub(crate) fn dial_refused(self: &Arc<Link>) {
         let mut state = self.state();
         if state.suspected && state.standing == 0 {
@@ -181,7 +180,7 @@ impl Link {
     }
 
     fn probe(self: &Arc<Link>, state: &mut State) {
-        // Without a runtime the whole member is going away.
+        // There is no runtime if the member is shutting down.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         if !state.probing {
             state.probing = true;
@@ -197,7 +196,7 @@ impl Link {
             let refused = nobody_listens(&self.urls.present_and_past(), self.dial_timeout).await;
             let mut state = self.state();
             if !state.suspected {
-                break; // a new stream stands meanwhile
+                break; // a new stream has opened
             }
             if refused {
                 state.suspected = false;
@@ -216,7 +215,7 @@ impl Link {
         }
     }
 
-    /// Says that the link is gone. `Refused` is also said of a link that was only known as lost before.
+    /// Reports the link as down. `Refused` is reported even if the link was already reported as lost.
     fn report_down(&self, state: &mut State, how: LinkLoss) {
         if state.link.is_up() || how == LinkLoss::Refused {
             self.inbox.put(PeerEvent::Disconnected { peer: self.peer, how });
@@ -226,16 +225,16 @@ impl Link {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nobody panics while holding it")
+        self.state.lock().expect("lock poisoned")
     }
 }
 
 impl OpenStream {
-    /// Hands a message over to the protocol; false if the link was lost meanwhile, and the stream with it.
+    /// Delivers a message to the protocol. Returns false if the link was lost meanwhile, which invalidates the stream.
     pub(crate) async fn deliver(&self, envelope: Envelope) -> bool {
         let Envelope { from, message, .. } = envelope;
         let room = self.link.inbox.room(weight(&message)).await;
-        // Judged and put under one lock: after `Disconnected` nothing of that link may come.
+        // Check and enqueue under one lock, so that no message from this generation follows `Disconnected`.
         let state = self.link.state();
         let valid = state.link.accepts(self.generation);
         if valid {
@@ -244,17 +243,16 @@ impl OpenStream {
         valid
     }
 
-    /// Whether the link has been reported as lost since this stream stood.
+    /// Returns whether the link has been reported as lost since this stream opened.
     pub(crate) fn is_void(&self) -> bool {
         !self.link.state().link.accepts(self.generation)
     }
 
-    /// The stream is over.
     pub(crate) fn end(mut self, end: StreamEnd) {
         self.end = end;
     }
 
-    /// What the end will count as, if the stream just goes away.
+    /// Sets the outcome that is reported on drop.
     pub(crate) fn set_end(&mut self, end: StreamEnd) {
         self.end = end;
     }
@@ -266,8 +264,8 @@ impl Drop for OpenStream {
     }
 }
 
-/// Whether a fresh connection to every address of the peer is refused. Time-outs, unreachable networks and names that do not
-/// resolve prove nothing.
+/// Returns whether every address of the peer refuses a new connection. Timeouts, unreachable networks and DNS failures are
+/// inconclusive.
 async fn nobody_listens(urls: &[Url], dial_timeout: Duration) -> bool {
     let mut asked = 0;
     for url in urls {
@@ -360,7 +358,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
-        assert!(events.try_recv().is_err(), "the link still stands");
+        assert!(events.try_recv().is_err(), "the link must stay up");
         assert!(!stays.is_void());
     }
 
@@ -375,8 +373,8 @@ mod tests {
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         drop(old);
-        assert!(events.try_recv().is_err(), "the end of a void stream says nothing");
-        // A Go member in its place does not say which process it is.
+        assert!(events.try_recv().is_err(), "closing a stale stream must emit no event");
+        // The peer is replaced by a Go member, which sends no incarnation.
         let go = link.stand(0);
         assert!(new.is_void() && !go.is_void() && link.incarnation() == 0);
     }
@@ -405,7 +403,7 @@ mod tests {
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         link.deliver_posted(envelope(), 1).await;
         assert!(events.try_recv().is_err());
-        // A Go member does not say which process it is.
+        // A Go member sends no incarnation.
         for incarnation in [2, 0] {
             link.deliver_posted(envelope(), incarnation).await;
             assert!(matches!(events.try_recv(), Ok(PeerEvent::Received { .. })));
@@ -419,7 +417,7 @@ mod tests {
         let body = || raft::Body::Heartbeat { commit: 0, context: bytes::Bytes::new() };
         let envelope = || Envelope { from: PEER, to: NodeId(1), message: raft::Message { term: 1, body: body() } };
         let stream = link.stand(1);
-        // The protocol is busy: what was posted waits for room.
+        // Fill the inbox, so that the posted message has to wait.
         let full = link.inbox.room(usize::MAX).await;
         let (to, message) = (link.clone(), envelope());
         let waiting = tokio::spawn(async move { to.deliver_posted(message, 1).await });
@@ -429,7 +427,7 @@ mod tests {
         assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
         drop(full);
         waiting.await.unwrap();
-        // This one was still on its way.
+        // A message that was still in flight.
         link.deliver_posted(envelope(), 1).await;
         assert!(events.try_recv().is_err());
         let _next = link.stand(2);

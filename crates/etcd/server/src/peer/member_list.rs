@@ -11,12 +11,11 @@ pub(crate) struct StoredMemberList {
 }
 
 impl StoredMemberList {
-    /// A cluster of these members.
     pub(crate) fn of(members: impl IntoIterator<Item = Member>) -> StoredMemberList {
         StoredMemberList { members: members.into_iter().map(|member| (member.id, member)).collect() }
     }
 
-    /// All members but `me`, and where they are found. A URL that is none is as good as a member that is down.
+    /// Returns the peer URLs of all members except `me`. Invalid URLs are skipped, so such a member appears to be down.
     pub(crate) fn others(&self, me: NodeId) -> impl Iterator<Item = (NodeId, Vec<Url>)> + '_ {
         self.members.values().filter(move |member| member.id != me.0).map(|member| {
             let urls = member.peer_urls.iter().filter_map(|url| Url::parse(url).ok());
@@ -24,13 +23,13 @@ impl StoredMemberList {
         })
     }
 
-    /// Where `me` is found, as the cluster knows it.
+    /// Returns the peer URLs that the cluster has registered for `me`.
     pub(crate) fn urls_of(&self, me: NodeId) -> Vec<Url> {
         let urls = self.members.get(&me.0).map(|member| member.peer_urls.as_slice()).unwrap_or_default();
         urls.iter().filter_map(|url| Url::parse(url).ok()).collect()
     }
 
-    /// What each member is called, for people.
+    /// Returns each member's display name.
     pub(crate) fn names(&self) -> SmallMap<NodeId, String> {
         let name = |member: &Member| {
             let (id, urls) = (NodeId(member.id), member.peer_urls.join(","));

@@ -1,8 +1,8 @@
-//! The transport's list of members. It changes at run time:
+//! The transport's peer table. It changes at run time in two ways:
 //!
-//! - An entry of the log adds a member, moves it to other URLs, or removes it ([`Transport::keep`]).
-//! - A member that lags behind the log is called by members that it does not know yet, or knows at other URLs. Each caller says its URLs
-//!   (`X-PeerURLs`, as in etcd), and up to which entry it knows them ([`Transport::find`]).
+//! - A log entry adds, updates or removes a member ([`Transport::set_membership`]).
+//! - A lagging member is contacted by peers that it does not know yet, or knows at outdated URLs. Each request carries the
+//!   sender's URLs (`X-PeerURLs`, as in etcd) and the log index as of which they are valid ([`Transport::resolve_peer`]).
 
 use super::identity::{PeerUrlsAtIndex, urls_said};
 use super::member_list::StoredMemberList;
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tracing::info;
 
-/// At most so many that are on no list are spoken to.
+/// Maximum number of peers that are not in the known membership.
 const UNLISTED_MAX: usize = 32;
 
 /// The current peers, and the ids of removed members.
@@ -33,22 +33,20 @@ impl PeerTable {
 }
 
 impl Transport {
-    /// The peer of that id.
     pub(crate) fn peer(&self, id: NodeId) -> Option<Arc<Peer>> {
         self.known().peers.get(&id).cloned()
     }
 
-    /// All that this member speaks to.
     pub(crate) fn peers(&self) -> Vec<Arc<Peer>> {
         self.known().peers.values().cloned().collect()
     }
 
-    /// Since when links to each peer have stood, as far as they stand.
+    /// Returns the link uptime of each connected peer.
     pub(crate) fn connected(&self) -> SmallMap<NodeId, Duration> {
         self.known().peers.iter().filter_map(|(&id, peer)| Some((id, peer.link.stands_for()?))).collect()
     }
 
-    /// The members are these, as of the entry `as_of`.
+    /// Applies the membership as of log index `as_of`.
     pub(crate) fn keep(&self, cluster: &StoredMemberList, removed: impl IntoIterator<Item = NodeId>, as_of: u64) {
         let me = self.shared.identity.me;
         self.shared.known_members.call(cluster.names());
@@ -70,7 +68,8 @@ impl Transport {
         }
     }
 
-    /// The member that sends a request with these headers: as it is known here, or, if it knows more than this member, as it says.
+    /// Returns the peer that sent a request, first adding it or updating its URLs if its headers are newer than the local
+    /// membership.
     pub(super) fn find(&self, id: NodeId, headers: &HeaderMap) -> Option<Arc<Peer>> {
         let peer = self.peer(id);
         let Some(said) = urls_said(headers).filter(|_| id != self.shared.identity.me) else { return peer };
@@ -87,29 +86,28 @@ impl Transport {
             return None;
         }
         let urls = said.urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
-        info!(peer = %id, urls, "a member is to be found where it says");
+        info!(peer = %id, urls, "using the URLs advertised by peer");
         self.put(peers, id, said);
         peers.get(&id).cloned()
     }
 
-    /// Whether that member was removed.
     pub(crate) fn is_removed(&self, id: NodeId) -> bool {
         self.known().removed.contains(&id)
     }
 
     fn put(&self, peers: &mut SmallMap<NodeId, Arc<Peer>>, id: NodeId, at: PeerUrlsAtIndex) {
         match peers.get(&id) {
-            // Its process stays connected, wherever it is, until it is started there.
+            // Keep existing connections: the process stays at its old URLs until it is restarted.
             Some(peer) => peer.urls.move_to(at),
             None => drop(peers.insert(id, start_peer(&self.shared, id, at, &self.events))),
         }
     }
 
     fn known(&self) -> RwLockReadGuard<'_, PeerTable> {
-        self.known.read().expect("nobody panics while holding it")
+        self.known.read().expect("lock poisoned")
     }
 
     fn known_mut(&self) -> RwLockWriteGuard<'_, PeerTable> {
-        self.known.write().expect("nobody panics while holding it")
+        self.known.write().expect("lock poisoned")
     }
 }

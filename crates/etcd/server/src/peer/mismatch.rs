@@ -15,13 +15,13 @@ use tracing::warn;
 
 /// All callers that are not members share one entry among the rejected peers, because any host can connect.
 const NO_MEMBER: NodeId = NodeId(0);
-/// So much is repeated of what others say.
+/// Maximum length of a header value quoted in a message.
 const SAID_MAX: usize = 200;
 
 impl TransportState {
-    /// Looks at how a caller introduces itself, who is refused for the same reasons.
+    /// Logs any identity mismatch in a request's headers. The request itself is rejected elsewhere.
     pub(crate) fn look_at_caller(&self, headers: &HeaderMap, from: SocketAddr) {
-        // Who does not say which member it is may be a person.
+        // A request without a member id may come from an operator.
         let Some(caller) = said(headers, SERVER_FROM).and_then(parse_id) else { return };
         let to = said(headers, RAFT_TO).unwrap_or_default();
         let why = match self.identity.check(headers) {
@@ -29,7 +29,8 @@ impl TransportState {
             Err(_) => self.clusters(headers),
             Ok(()) if !to.is_empty() && to != self.identity.me.to_string() => {
                 format!(
-                    "it takes this member for {to}, and this is {}. Does each URL in --initial-cluster lead to its member?",
+                    "it expects member {to}, but this is member {}. Check that each URL in --initial-cluster points to the \
+                     right member",
                     self.identity.me
                 )
             }
@@ -41,7 +42,7 @@ impl TransportState {
         let name = self.known_members.name(caller);
         self.apart(
             if known { caller } else { NO_MEMBER },
-            &format!("{name}, which calls from {}{at}, is kept apart: {why}", from.ip()),
+            &format!("rejected {name}, connecting from {}{at}: {why}", from.ip()),
         );
     }
 
@@ -50,20 +51,20 @@ impl TransportState {
         let other_cluster = said(headers, CLUSTER_ID).is_some_and(|id| id != format!("{:x}", self.identity.cluster));
         if other_cluster {
             let name = self.known_members.name(peer);
-            self.apart(peer, &format!("{name}, which answers at {url}, is kept apart: {}", self.clusters(headers)));
+            self.apart(peer, &format!("rejected {name}, responding at {url}: {}", self.clusters(headers)));
         }
     }
 
-    /// `peer` refused this member, or was refused by it, for what it says of itself.
+    /// Logs that `peer` rejected this member, or vice versa, because of an identity or version mismatch.
     pub(super) fn refused_by(&self, peer: NodeId, url: &Url, why: &str) {
-        self.apart(peer, &format!("{}, or whoever answers at {url}, is kept apart: {why}", self.known_members.name(peer)));
+        self.apart(peer, &format!("cannot communicate with {}, expected at {url}: {why}", self.known_members.name(peer)));
     }
 
     fn clusters(&self, headers: &HeaderMap) -> String {
         format!(
-            "it is of cluster {}, and this member is of cluster {:x}. A cluster's id is made of all URLs in --initial-cluster and of \
-             --initial-cluster-token, as they are when a member is first started: compare those of both. The one that was wrong has to begin \
-             again, on an empty folder",
+            "it belongs to cluster {}, but this member belongs to cluster {:x}. The cluster id is derived from the URLs in \
+             --initial-cluster and from --initial-cluster-token at a member's first start. Compare these flags on both \
+             members, then restart the misconfigured one with an empty data directory",
             said(headers, CLUSTER_ID).unwrap_or("(none)"),
             self.identity.cluster
         )
@@ -78,15 +79,16 @@ impl TransportState {
 
 fn versions(headers: &HeaderMap) -> String {
     format!(
-        "it answers for etcd {} and works with members from {} on, this one answers for {SERVER} and works with members from {MIN_CLUSTER} on",
+        "it reports etcd {} and requires peers of {} or later, while this member reports {SERVER} and requires \
+         {MIN_CLUSTER} or later",
         said(headers, SERVER_VERSION).unwrap_or("2.0.0"),
         said(headers, MIN_CLUSTER_VERSION).unwrap_or("2.0.0"),
     )
 }
 
-/// What a header says, as far as that is text of sensible length.
+/// Returns a header's value, truncated for quoting, if it is text.
 fn said<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let said = headers.get(name)?.to_str().ok()?;
-    // Text in headers is ASCII.
+    // The value is ASCII, so any index is a character boundary.
     Some(&said[..said.len().min(SAID_MAX)])
 }

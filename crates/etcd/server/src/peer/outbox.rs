@@ -1,8 +1,9 @@
-//! The queue of messages for a stream that a peer opened to us.
+//! The send queue for a stream that a peer dialed.
 //!
-//! A leader tells of a commit with an empty append, and its follower answers with what it has said before. Neither is always worth a write and a
-//! wake-up. Raft allows for messages that are lost or late (§5.1), so the queue drops an empty append if another append follows at once.
-//! A repeated acknowledgement waits for the next message: the answer to the next heartbeat at the latest.
+//! A leader announces a commit with an empty append, and the follower responds by repeating its last acknowledgement. Neither
+//! always justifies a write and a wake-up. Raft tolerates lost and delayed messages (§5.1), so the queue drops an empty append
+//! that is immediately followed by another append. A repeated acknowledgement is held until the next message, at the latest the
+//! next heartbeat response.
 
 use bytes::Bytes;
 use raft::{Body, Message};
@@ -10,10 +11,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
-/// The most messages that wait, as in etcd.
+/// Maximum number of queued messages, as in etcd.
 const MESSAGES_MAX: usize = 4096;
-/// Once so many bytes wait, which is more than raft ever keeps in flight to one follower, no more are taken. Until then a message of any
-/// size is: one that was refused for its size would be sent again and refused for ever, and nothing would come after it.
+/// Soft limit on queued bytes, above Raft's in-flight limit per follower. Below it, a message of any size is accepted: one
+/// rejected for its size would be retried forever and block replication.
 const BYTES_MAX: usize = 32 << 20;
 
 /// The queue of one stream. Only one connection drains it at a time: a newer one takes over from the older.
@@ -24,7 +25,7 @@ pub(crate) struct Outbox {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Numbers the connections; 0 before the first.
+    /// Sequence number of the current connection, or 0 before the first.
     attachment: u64,
     attached: bool,
     queue: VecDeque<Message>,
@@ -37,15 +38,14 @@ struct State {
 /// The result of queueing a message.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum PushResult {
-    /// It will be written.
     Queued,
-    /// Nobody reads this stream; it may go another way.
+    /// No connection is attached. The caller may use another channel.
     Detached(Message),
-    /// Too much waits already; it is gone.
+    /// The queue is full and the message was dropped.
     Full,
 }
 
-/// The right to drain the queue, until a newer connection takes it.
+/// A handle that drains the queue until a newer connection attaches.
 #[derive(Debug)]
 pub(crate) struct QueueReader {
     outbox: Arc<Outbox>,
@@ -53,7 +53,7 @@ pub(crate) struct QueueReader {
 }
 
 impl Outbox {
-    /// Gives the queue, emptied, to a new connection. What waited was meant for a connection that is no more.
+    /// Attaches a new connection and discards the messages queued for the previous one.
     pub(crate) fn attach(self: &Arc<Outbox>) -> QueueReader {
         let mut state = self.state();
         state.attachment += 1;
@@ -67,7 +67,6 @@ impl Outbox {
         QueueReader { outbox: self.clone(), number: state.attachment }
     }
 
-    /// Queues a message for the connection that drains the queue.
     pub(crate) fn push(&self, message: Message) -> PushResult {
         let mut state = self.state();
         if !state.attached {
@@ -80,7 +79,7 @@ impl Outbox {
             state.bytes -= state.queue.pop_back().as_ref().map_or(0, weight);
         }
         let is_repeated = match message.body {
-            // With 0 it tells a former leader of our term, and is itself the answer to a heartbeat.
+            // Never delay `upto: 0`: it is itself a heartbeat response, which informs a deposed leader of the current term.
             Body::Appended { upto: upto @ 1.. } => state.acknowledged.replace((message.term, upto)) == Some((message.term, upto)),
             _ => false,
         };
@@ -92,7 +91,8 @@ impl Outbox {
         PushResult::Queued
     }
 
-    /// A stream from the peer was opened anew. A leader then probes, and sends nothing more until it has an answer, repeated or not.
+    /// Called when a stream from the peer reopens. A leader then probes and waits for the response, so the next acknowledgement
+    /// must not be delayed even if it is a repeat.
     pub(crate) fn expect_probe(&self) {
         let mut state = self.state();
         state.acknowledged = None;
@@ -102,12 +102,12 @@ impl Outbox {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nobody panics while holding it")
+        self.state.lock().expect("lock poisoned")
     }
 }
 
 impl QueueReader {
-    /// The next message; pending if there is none, `None` once another connection has taken over.
+    /// Polls for the next message. Returns `None` once another connection has attached.
     pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Message>> {
         let mut state = self.outbox.state();
         if state.attachment != self.number {
@@ -131,7 +131,7 @@ impl Drop for QueueReader {
     }
 }
 
-/// Whether `older` is an empty append, and `newer` says all that it does.
+/// Returns whether `older` is an empty append that `newer` makes redundant.
 fn supersedes(newer: &Message, older: &Message) -> bool {
     match (&newer.body, &older.body) {
         (Body::Append { previous, commit, .. }, Body::Append { previous: old_previous, commit: old_commit, entries }) => {
@@ -141,7 +141,7 @@ fn supersedes(newer: &Message, older: &Message) -> bool {
     }
 }
 
-/// About how many bytes a message takes.
+/// Returns the approximate size of a message in bytes.
 pub(crate) fn weight(message: &Message) -> usize {
     64 + match &message.body {
         Body::Append { entries, .. } => entries.iter().map(|entry| 32 + entry.data.len()).sum(),
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn a_repeated_acknowledgement_leaves_with_the_next_message() {
         let outbox = Arc::new(Outbox::default());
-        // How many messages the connection writes, if it runs only when it is woken.
+        // Returns the number of messages written by a connection that runs only when woken.
         let written = |attachment: &QueueReader, term, body| {
             outbox.push(Message { term, body });
             let is_woken = outbox.state().waker.is_none();
@@ -224,15 +224,15 @@ mod tests {
         assert_eq!(written(&first, 1, Body::Appended { upto: 5 }), 0);
         assert_eq!(written(&first, 1, Body::HeartbeatAck { context: Bytes::new() }), 2);
         assert_eq!(written(&first, 1, Body::Appended { upto: 6 }), 1);
-        assert_eq!(written(&first, 2, Body::Appended { upto: 6 }), 1, "a new leader has not heard it");
+        assert_eq!(written(&first, 2, Body::Appended { upto: 6 }), 1, "not a repeat for a new leader");
         let second = outbox.attach();
         assert_eq!(next(&second), Poll::Pending);
-        assert_eq!(written(&second, 2, Body::Appended { upto: 6 }), 1, "it may have been lost with the connection");
+        assert_eq!(written(&second, 2, Body::Appended { upto: 6 }), 1, "the previous ack may have been lost with the connection");
         outbox.expect_probe();
         assert_eq!(next(&second), Poll::Pending);
-        assert_eq!(written(&second, 2, Body::Appended { upto: 6 }), 1, "it answers a probe");
+        assert_eq!(written(&second, 2, Body::Appended { upto: 6 }), 1, "a probe response must not be delayed");
         for _ in 0..2 {
-            assert_eq!(written(&second, 3, Body::Appended { upto: 0 }), 1, "no other message follows it");
+            assert_eq!(written(&second, 3, Body::Appended { upto: 0 }), 1, "a response to a deposed leader must not be delayed");
         }
     }
 

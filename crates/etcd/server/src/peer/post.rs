@@ -18,12 +18,12 @@ use std::time::Duration;
 use tokio::sync::{Mutex, mpsc};
 use tracing::debug;
 
-/// How many POSTs may be on their way, and how many messages may wait for one of them, as in etcd.
+/// Maximum number of concurrent POSTs. This and the queue capacity match etcd.
 const WORKERS: usize = 4;
 const QUEUE: usize = 64;
-/// Once so many bytes wait no more are taken; until then a message of any size is, as in [`super::outbox`].
+/// Soft limit on queued bytes. Below it, a message of any size is accepted, as in [`super::outbox`].
 const BYTES_MAX: usize = 16 << 20;
-/// A peer that does not answer holds a worker for so long.
+/// Timeout for one POST.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The queue of messages that are sent by POST while a peer has no stream.
@@ -44,13 +44,13 @@ impl HttpPostQueue {
         HttpPostQueue { queue, waiting }
     }
 
-    /// Takes a message; false if too many wait.
+    /// Queues a message. Returns false if the queue is full.
     pub(crate) fn push(&self, message: Message) -> bool {
         let size = super::outbox::weight(&message);
         if self.waiting.load(Ordering::Relaxed) >= BYTES_MAX {
             return false;
         }
-        // Counted before a worker can take it, and count it off.
+        // Add the size first, because a worker may dequeue the message and subtract it immediately.
         self.waiting.fetch_add(size, Ordering::Relaxed);
         let taken = self.queue.try_send(message).is_ok();
         if !taken {

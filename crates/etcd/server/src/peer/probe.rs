@@ -1,7 +1,7 @@
 //! Measures the round-trip time to peers with a probe every few seconds (etcd: rafthttp's prober).
 //!
-//! As in every request, both sides send the births that they know. A member that learns a new birth probes at once, so that all
-//! members of a founding soon know each other.
+//! Like every peer request, a probe exchanges the known data directory ids. A member that learns a new id probes immediately, so
+//! ids spread quickly after a bootstrap.
 
 use super::TransportState;
 use super::http::{HttpError, empty, request, whole};
@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How often each member is asked, as in etcd.
+/// Interval between probes of a peer, as in etcd.
 const INTERVAL: Duration = Duration::from_secs(4);
-/// An answer that took too long is no proof, for a process may be busy. So many of them are, one soon after the other.
+/// Number of consecutive slow probes before high latency is reported. A single one may just mean that a process was busy.
 const PROOFS: u32 = 3;
 const SOON: Duration = Duration::from_millis(300);
 
-/// Asks a member for ever, at the first of its URLs that answers.
+/// Probes a peer indefinitely, using the first URL that responds.
 pub(super) async fn keep_probing(shared: Arc<TransportState>, link: Arc<Link>, urls: Arc<UrlPicker>) {
     let mut growth = shared.known_members.growth();
     let (mut late, mut least) = (0, Duration::MAX);
@@ -30,7 +30,7 @@ pub(super) async fn keep_probing(shared: Arc<TransportState>, link: Arc<Link>, u
             if let Ok(Ok(())) = timeout(INTERVAL, probe(&shared, &link, url)).await {
                 let took = began.elapsed();
                 shared.metrics.round_trip(link.peer(), took);
-                // Elections work while a word and its answer take half an election timeout.
+                // Elections need a round-trip time of at most half the election timeout.
                 (late, least) = if took * 2 > shared.election_timeout { (late + 1, least.min(took)) } else { (0, Duration::MAX) };
                 break;
             }

@@ -4,38 +4,38 @@ use consensus::{NodeId, SmallMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// Callers choose their ids. With so many all are forgotten; those who still call are soon noted again.
+/// Maximum number of entries, needed because callers choose their ids. At the limit the table is cleared; active callers are soon
+/// recorded again.
 const NOTED_MAX: usize = 1024;
 
-/// For how long a stranger that calls no more is still told of, and how often it is warned of at most. Another history stays until it is reconciled.
+/// Time for which an inactive rejected peer is still reported, and the minimum interval between warnings. A history mismatch is
+/// reported until it is resolved.
 const KEPT: Duration = Duration::from_secs(60);
 
 /// The rejected peers and the reasons, as text for status reports. Clones share the list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RejectedPeers(Arc<Mutex<SmallMap<(NodeId, RejectionKind), Rejection>>>);
 
-/// The reason why a peer is rejected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum RejectionKind {
-    /// It belongs to another founding of the cluster.
+    /// The peer descends from a different bootstrap of the cluster.
     OtherHistory,
-    /// It is not the process of the member that it says to be.
+    /// The process is not the member that it claims to be.
     Copy,
-    /// It and this member do not work together, for what they say of themselves: it is of another cluster, most likely.
+    /// The cluster id (most likely), member id or version does not match.
     Apart,
 }
 
 #[derive(Debug)]
 struct Rejection {
     why: String,
-    /// When it was last met.
     met: Instant,
     warned: Instant,
 }
 
 impl RejectedPeers {
-    /// Nothing is taken from who calls itself `member`. True if a person has to be told: of each reason once, of copies at most once a
-    /// minute, and of what keeps members apart every minute.
+    /// Records the rejection of a peer that claims to be `member`. Returns whether to log a warning: once per reason for a
+    /// different history, likewise but at most once a minute for a duplicate, and every minute for a mismatch.
     pub(crate) fn note(&self, member: NodeId, kind: RejectionKind, why: &str) -> bool {
         let now = Instant::now();
         let mut noted = self.noted();
@@ -59,17 +59,17 @@ impl RejectedPeers {
         tell
     }
 
-    /// A member of the same history answers under this name.
+    /// Clears a history mismatch once `member` responds with the same history.
     pub(crate) fn reconciled(&self, member: NodeId) {
         self.noted().remove(&(member, RejectionKind::OtherHistory));
     }
 
-    /// The number of peers with this cluster's id and another history.
+    /// Returns the number of peers with this cluster's id but a different history.
     pub(crate) fn other_history_count(&self) -> usize {
         self.noted().keys().filter(|(_, kind)| *kind == RejectionKind::OtherHistory).count()
     }
 
-    /// All of them, in the order of their ids.
+    /// Returns the current rejections, sorted by member id.
     pub(crate) fn all(&self) -> Vec<(NodeId, String)> {
         let noted = self.noted();
         let present =
@@ -78,7 +78,7 @@ impl RejectedPeers {
     }
 
     fn noted(&self) -> MutexGuard<'_, SmallMap<(NodeId, RejectionKind), Rejection>> {
-        self.0.lock().expect("nobody panics while holding it")
+        self.0.lock().expect("lock poisoned")
     }
 }
 
@@ -92,7 +92,7 @@ mod tests {
         let peer = NodeId(7);
         assert!(strangers.note(peer, RejectionKind::Copy, "process 1"));
         assert!(!strangers.note(peer, RejectionKind::Copy, "process 1"));
-        assert!(!strangers.note(peer, RejectionKind::Copy, "process 2"), "another copy, but within the same minute");
+        assert!(!strangers.note(peer, RejectionKind::Copy, "process 2"), "a different duplicate within the same minute");
         assert!(strangers.note(peer, RejectionKind::OtherHistory, "disk 3"));
         assert!(!strangers.note(peer, RejectionKind::OtherHistory, "disk 3"));
         assert!(strangers.note(peer, RejectionKind::OtherHistory, "disk 4"));

@@ -11,16 +11,16 @@ pub(crate) struct PeerLinkReport {
     pub(crate) id: NodeId,
     pub(crate) name: String,
     pub(crate) link: LinkState,
-    /// For how long the link has stood, if it does.
+    /// `None` if the link is down.
     pub(crate) stands_for: Option<Duration>,
-    /// So many bytes were read from its streams.
+    /// Bytes read from the peer's streams.
     pub(crate) heard: u64,
-    /// It does not say which process it is: it is one of Go's.
+    /// Whether the peer is a Go member, recognized by the absence of an incarnation.
     pub(crate) is_go: bool,
 }
 
 impl Transport {
-    /// All others, in the order of their ids.
+    /// Returns a report for each peer, sorted by id.
     pub(crate) fn seen(&self) -> Vec<PeerLinkReport> {
         let seen = self.peers().into_iter().map(|peer| PeerLinkReport {
             id: peer.id,

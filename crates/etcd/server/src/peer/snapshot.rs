@@ -1,8 +1,8 @@
-//! Snapshots between members: one POST each.
+//! Snapshot transfer between members, one POST per snapshot.
 //!
 //! ```text
-//! │ length: 8 │ raftpb.Message │ "QUORSNAP" │ content length: 8 │ content │ CRC-32C of the content: 4 │      to Quorate's members
-//! │ length: 8 │ raftpb.Message │ the file of a bbolt database                                        │      to Go's, and from them
+//! │ length: 8 │ raftpb.Message │ "QUORSNAP" │ content length: 8 │ content │ CRC-32C of the content: 4 │      between Quorate members
+//! │ length: 8 │ raftpb.Message │ bbolt database file                                                  │      to and from Go members
 //! ```
 //!
 //! Numbers are big-endian. The receiver detects the format from the first bytes after the message.
@@ -31,23 +31,23 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
 const MAGIC: &[u8; 8] = b"QUORSNAP";
-/// The longest message before a snapshot. It names the members, and in a Go member's all that were ever removed.
+/// Maximum size of the message that precedes a snapshot. It lists the members and, if sent by a Go member, all removed members.
 const MESSAGE_BYTES_MAX: u64 = 16 << 20;
-/// So much memory is set aside on the word of a length.
+/// Maximum preallocation based on an untrusted length.
 const BELIEVED: usize = 64 << 10;
-/// A transfer that does not get on for so long is given up.
+/// Timeout for a transfer that makes no progress.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The same patience while a newer leader waits to send one.
+/// The stall timeout while a newer leader is waiting to send its snapshot.
 const MOMENT: Duration = Duration::from_secs(1);
-/// How often the data file is looked at while a member waits that was just added.
+/// Interval at which the data file is polled for a newly added member.
 const LOOKING: Duration = Duration::from_millis(50);
-/// Once all of it has left, the receiver may take so long to make it durable. A slow disk needs its time, and nothing is heard of it
-/// meanwhile; a receiver that is gone is noticed by its connection.
+/// Timeout for the receiver to persist a fully sent snapshot. It is long because a slow disk reports no progress; a dead receiver
+/// is detected through the connection.
 const SETTLING: Duration = Duration::from_secs(300);
-/// The progress of a sender that has handed everything over.
+/// Sentinel progress value: the whole body has been sent.
 const HANDED_OVER: u64 = u64::MAX;
 
-/// The reason why an incoming snapshot was refused.
+/// The reason for rejecting an incoming snapshot.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotRefusal {
     #[error("wrong raft message type")]
@@ -56,18 +56,18 @@ pub(crate) enum SnapshotRefusal {
     Rejected,
     #[error("failed to decode raft message ({0})")]
     Malformed(String),
-    #[error("the snapshot was damaged on its way")]
+    #[error("the snapshot was corrupted in transit")]
     Damaged,
-    #[error("the sender stopped in the middle of it")]
+    #[error("the snapshot transfer was interrupted")]
     Truncated,
-    #[error("a newer leader sends another snapshot")]
+    #[error("superseded by a snapshot from a newer leader")]
     Outdated,
     #[error("failed to save KV snapshot ({0})")]
     Disk(String),
 }
 
 impl SnapshotRefusal {
-    /// Never 403 or 410, which Go members take for their removal.
+    /// Never 403 or 410, which a Go member interprets as its own removal.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
             SnapshotRefusal::NoSnapshot
@@ -79,7 +79,7 @@ impl SnapshotRefusal {
     }
 }
 
-/// Sends the newest snapshot to `peer`; true if it has it whole.
+/// Sends the latest snapshot to `to`. Returns true if the peer received all of it.
 pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message, source: Arc<SnapshotTransfers>) -> bool {
     let Some(peer) = transport.peer(to) else { return false };
     match try_send(&transport, &peer, message.term, &source).await {
@@ -95,19 +95,20 @@ pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message
 }
 
 async fn try_send(transport: &Transport, peer: &Peer, term: u64, source: &SnapshotTransfers) -> Result<Snapshot, String> {
-    // Wait until the data file lists the peer. A peer refuses a snapshot that lacks it, after a transfer that may take minutes.
+    // Wait until the data file lists the peer. Otherwise the peer would reject the snapshot, after a transfer that may take
+    // minutes.
     let begun = Instant::now();
     while !source.knows(peer.id).await {
         if begun.elapsed() >= PATIENCE {
-            return Err("the data file does not know this member yet".to_owned());
+            return Err("the peer is not in the data file's membership yet".to_owned());
         }
         tokio::time::sleep(LOOKING).await;
     }
-    // Go members do not say which process they are.
+    // Go members send no incarnation.
     let is_go = peer.link.incarnation() == 0;
     let OutgoingSnapshot { snapshot, format, mut pieces } =
         if is_go { source.open_for_go().await? } else { source.open().await? };
-    let (picked, url) = peer.urls.pick().ok_or("it has no URL")?;
+    let (picked, url) = peer.urls.pick().ok_or("the peer has no URL")?;
     let message = Message { term, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let envelope = Envelope { from: transport.shared.identity.me, to: peer.id, message };
     let mut head = BytesMut::new();
@@ -141,7 +142,7 @@ async fn try_send(transport: &Transport, peer: &Peer, term: u64, source: &Snapsh
         }
     });
     let unanswered = |why: String| {
-        // The next attempt is made at another.
+        // Use another URL for the next attempt.
         peer.urls.avoid(picked);
         format!("{url}: {why}")
     };
@@ -154,7 +155,7 @@ async fn try_send(transport: &Transport, peer: &Peer, term: u64, source: &Snapsh
     let (head, body) = tokio::select! {
         answer = asking => answer.map_err(|error| unanswered(error.to_string()))?,
         waited = stalled(&progress, PATIENCE, SETTLING) => {
-            return Err(unanswered(format!("nothing was heard of it for {waited:?}")));
+            return Err(unanswered(format!("no progress for {waited:?}")));
         }
     };
     match head.status() {
@@ -163,7 +164,7 @@ async fn try_send(transport: &Transport, peer: &Peer, term: u64, source: &Snapsh
     }
 }
 
-/// A request body that is fed piece by piece.
+/// A request body streamed from a channel.
 struct ChannelBody(mpsc::Receiver<Result<Bytes, std::io::Error>>);
 
 impl hyper::body::Body for ChannelBody {
@@ -175,7 +176,7 @@ impl hyper::body::Body for ChannelBody {
     }
 }
 
-/// Takes the snapshot that a peer sends, and tells the protocol that it is here.
+/// Receives a snapshot from a peer and notifies the protocol.
 pub(crate) async fn receive(
     request: Request<Incoming>,
     transport: &Transport,
@@ -210,7 +211,7 @@ pub(crate) async fn receive(
 /// Receives the result of storing an incoming snapshot.
 type StoreResultReceiver = oneshot::Receiver<Result<IncomingSnapshotPermit, String>>;
 
-/// Reads a request body in pieces of the requested size.
+/// Reads a request body in chunks of the requested size.
 struct BodyReader {
     body: Incoming,
     unread: BytesMut,
@@ -222,12 +223,12 @@ impl BodyReader {
     async fn message(&mut self) -> Result<Bytes, SnapshotRefusal> {
         let length = self.take(8).await?.get_u64();
         if length > MESSAGE_BYTES_MAX {
-            return Err(SnapshotRefusal::Malformed(format!("{length} bytes; at most {MESSAGE_BYTES_MAX} are taken")));
+            return Err(SnapshotRefusal::Malformed(format!("{length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}")));
         }
         self.take(usize::try_from(length).unwrap_or(usize::MAX)).await
     }
 
-    /// Hands over the rest of a snapshot of ours.
+    /// Forwards the rest of a snapshot in Quorate's format and verifies its checksum.
     async fn ours(&mut self, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRefusal> {
         let IncomingSnapshot { pieces, sealed, outdated } = incoming;
         self.outdated = outdated;
@@ -237,7 +238,7 @@ impl BodyReader {
             let piece = self.some(usize::try_from(left).unwrap_or(usize::MAX)).await?.ok_or(SnapshotRefusal::Truncated)?;
             left -= piece.len() as u64;
             sum = crc32c::crc32c_append(sum, &piece);
-            // The other end goes away only when the disk failed, and says so in `sealed`.
+            // The receiver is dropped only on a disk failure, which `sealed` reports.
             if pieces.send(SnapshotChunk::Content(piece)).await.is_err() {
                 return Ok(sealed);
             }
@@ -249,7 +250,7 @@ impl BodyReader {
         Ok(sealed)
     }
 
-    /// Hands over the rest of a Go member's, which ends with the request.
+    /// Forwards the rest of a Go member's snapshot, which extends to the end of the body.
     async fn gos(&mut self, first: Bytes, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRefusal> {
         let IncomingSnapshot { pieces, sealed, outdated } = incoming;
         self.outdated = outdated;
@@ -264,7 +265,7 @@ impl BodyReader {
         Ok(sealed)
     }
 
-    /// At least one byte and at most `most`; `None` at the end.
+    /// Reads between 1 and `max` bytes. Returns `None` at the end of the body.
     async fn some(&mut self, most: usize) -> Result<Option<Bytes>, SnapshotRefusal> {
         while self.unread.is_empty() {
             let frame = tokio::select! {
@@ -281,7 +282,6 @@ impl BodyReader {
         Ok(Some(self.unread.split_to(most).freeze()))
     }
 
-    /// Exactly `count` bytes.
     async fn take(&mut self, count: usize) -> Result<Bytes, SnapshotRefusal> {
         let mut taken = BytesMut::with_capacity(count.min(BELIEVED));
         while taken.len() < count {
@@ -292,7 +292,7 @@ impl BodyReader {
     }
 }
 
-/// Returns when nothing came for a moment although a newer leader waits.
+/// Completes after [`OUTDATED_STALL_TIMEOUT`] once a newer leader is waiting.
 async fn silent_while_another_waits(outdated: &mut watch::Receiver<bool>) {
     if outdated.wait_for(|outdated| *outdated).await.is_err() {
         std::future::pending().await
@@ -300,7 +300,8 @@ async fn silent_while_another_waits(outdated: &mut watch::Receiver<bool>) {
     tokio::time::sleep(MOMENT).await;
 }
 
-/// Returns when `progress` has stood still for too long, and for how long: `patience` on the way, `settling` at its end.
+/// Completes when `progress` stalls, and returns the timeout that expired: `stall_timeout` during the transfer, `persist_timeout`
+/// after it.
 async fn stalled(progress: &AtomicU64, patience: Duration, settling: Duration) -> Duration {
     let mut seen = progress.load(Ordering::Relaxed);
     loop {

@@ -1,4 +1,4 @@
-//! The body of a stream that a peer opened to us: our messages to it, in frames, for as long as the connection lives.
+//! The response body of a stream that a peer dialed. It carries framed messages to the peer for the lifetime of the connection.
 
 use super::chunks::Pieces;
 use super::framing::Encoder;
@@ -18,14 +18,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep};
 
-/// How often a sign of life is written, whatever else is: a third of the silence after which the other side gives up.
+/// Interval between link heartbeats, regardless of other traffic: a third of the reader's idle timeout.
 const HEARTBEAT: Duration = Duration::from_millis(5_000 / 3);
-/// About how much is handed to the socket at a time.
+/// Approximate size of one socket write.
 const BATCH_BYTES: usize = 256 << 10;
-/// Room for a usual message.
+/// Buffer space reserved for a typical message.
 const MESSAGE_BYTES_RESERVED: usize = 2 << 10;
 
-/// Messages to a peer, framed.
 pub(crate) struct StreamBody {
     shared: Arc<TransportState>,
     peer: Arc<Peer>,
@@ -39,7 +38,7 @@ pub(crate) struct StreamBody {
 }
 
 impl StreamBody {
-    /// A stream that `peer`'s process `incarnation` has just opened.
+    /// Creates the body for a stream opened by `peer`'s process `incarnation`.
     pub(crate) fn new(
         shared: Arc<TransportState>,
         peer: Arc<Peer>,
@@ -72,7 +71,7 @@ impl Body for StreamBody {
                     let envelope = Envelope { from: this.shared.identity.me, to: this.peer.id, message };
                     this.encoder.encode(&envelope, &mut batch);
                 }
-                // A newer connection has taken over: that this one ends says nothing about the peer.
+                // A newer connection has taken over, so this close does not indicate a peer failure.
                 Poll::Ready(None) => {
                     this.standing.set_end(StreamEnd::Abandoned);
                     return Poll::Ready(None);
@@ -95,7 +94,7 @@ impl Body for StreamBody {
 
 impl Drop for StreamBody {
     fn drop(&mut self) {
-        // The peer did not close the connection, it stopped reading.
+        // The peer stopped reading but did not close the connection.
         if self.timed_out.is_set() {
             self.standing.set_end(StreamEnd::Abandoned);
         }

@@ -1,6 +1,6 @@
-//! The HTTP/1.1 exchange of a stream that this member opens: one request, and a response whose body is read into [`Blocks`].
+//! A minimal HTTP/1.1 client for dialed streams: one request, and a response whose body is read into [`Blocks`].
 //!
-//! hyper cannot be given a buffer. It takes a new one for each read while entries still refer to the old one.
+//! hyper cannot read into a caller's buffer, and allocates a new one for each read while entries still reference the old one.
 
 use super::blocks::Blocks;
 use bytes::buf::Limit;
@@ -12,24 +12,24 @@ use std::io::{Error, ErrorKind, Result};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const HEADERS_MAX: usize = 100;
-/// The most bytes of a response's head, or of the line before a chunk.
+/// Maximum size of the response head or of a chunk-size line.
 const HEAD_BYTES_MAX: usize = 32 << 10;
-/// Bytes of framing that each byte of a chunk allows. A chunk of one byte needs five.
+/// Maximum framing bytes per byte of chunk data. A one-byte chunk needs five.
 const FRAMING_PER_BYTE: usize = 8;
-/// So much of a refusal's text is read.
+/// Maximum bytes read from an error response's body.
 const TEXT_BYTES_MAX: usize = 4 << 10;
-/// A shorter rest of a frame is not worth a read of its own.
+/// Minimum remaining frame size that justifies reading directly into the frame.
 const DIRECT_BYTES_MIN: usize = 32 << 10;
 
 /// The body of a response.
 pub(super) struct StreamReader<S> {
     socket: S,
     pub(super) blocks: Blocks,
-    /// Bytes that are still to come of the current chunk, or of a body without chunks.
+    /// Bytes remaining in the current chunk, or in a non-chunked body.
     left: usize,
-    /// What stands before the next chunk's size. `None`: no chunk follows.
+    /// The bytes expected before the next chunk size, or `None` if no chunk follows.
     separator: Option<&'static [u8]>,
-    /// Framing beyond what the chunks allow. It fills blocks that an unfinished append keeps, and that append's limit does not count it.
+    /// Framing bytes beyond the allowance. They fill blocks pinned by a partial append without counting towards its size limit.
     padding: usize,
 }
 
@@ -53,13 +53,13 @@ where
             None => body.fill().await?,
         }
     };
-    // RFC 9112 §6.3: chunks, or a length, or all until the connection ends.
+    // RFC 9112 §6.3: the body is chunked, has a length, or extends until the connection closes.
     match (head.headers().get(TRANSFER_ENCODING), head.headers().get(CONTENT_LENGTH)) {
         (Some(coding), _) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") => body.separator = Some(b""),
         (Some(coding), _) => return Err(malformed(format!("transfer encoding {coding:?} instead of chunked"))),
         (None, Some(length)) => {
             let number = length.to_str().ok().and_then(|length| length.parse().ok());
-            body.left = number.ok_or_else(|| malformed(format!("content length {length:?} is no number")))?;
+            body.left = number.ok_or_else(|| malformed(format!("invalid content length {length:?}: not a number")))?;
         }
         (None, None) => body.left = usize::MAX,
     }
@@ -67,9 +67,9 @@ where
 }
 
 impl<S: AsyncRead + Unpin> StreamReader<S> {
-    /// Reads on, and returns how many bytes of the body came. The body's end is `UnexpectedEof`.
+    /// Reads more of the body and returns the byte count. The end of the body is reported as `UnexpectedEof`.
     ///
-    /// If much is missing of an `unfinished` frame, the bytes go straight there. Otherwise they are returned.
+    /// If a large part of the `unfinished` frame is missing, the bytes are read directly into it. Otherwise they are returned.
     pub(super) async fn read(&mut self, unfinished: Option<Limit<&mut Vec<u8>>>) -> Result<(usize, Bytes)> {
         while self.left == 0 {
             if !self.take_chunk_size()? {
@@ -115,12 +115,12 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
         Ok(Some(head))
     }
 
-    /// False if more has to come first (RFC 9112 §7.1).
+    /// Parses a chunk-size line (RFC 9112 §7.1). Returns false if more input is needed.
     fn take_chunk_size(&mut self) -> Result<bool> {
         let separator = self.separator.ok_or_else(ended)?;
         let Some((before, line)) = self.blocks.unread.split_at_checked(separator.len()) else { return Ok(false) };
         if before != separator {
-            return Err(malformed("a chunk is longer than its size says"));
+            return Err(malformed("a chunk exceeds its declared size"));
         }
         let Status::Complete((length, size)) = httparse::parse_chunk_size(line).map_err(malformed)? else { return Ok(false) };
         self.blocks.unread.advance(separator.len() + length);
@@ -128,7 +128,7 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
         self.padding = (self.padding + separator.len() + length).saturating_sub(self.left.saturating_mul(FRAMING_PER_BYTE));
         if self.padding > HEAD_BYTES_MAX {
             return Err(malformed(format!(
-                "its chunks have more than {FRAMING_PER_BYTE} bytes of framing for each byte of data"
+                "more than {FRAMING_PER_BYTE} bytes of framing per byte of chunk data"
             )));
         }
         self.separator = (size > 0).then_some(b"\r\n");
@@ -137,7 +137,7 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
 
     async fn fill(&mut self) -> Result<()> {
         if self.blocks.unread.len() > HEAD_BYTES_MAX {
-            return Err(malformed(format!("its head, or a chunk's, has more than {HEAD_BYTES_MAX} bytes")));
+            return Err(malformed(format!("the response head or a chunk header has more than {HEAD_BYTES_MAX} bytes")));
         }
         self.blocks.make_room();
         not_ended(self.socket.read_buf(&mut self.blocks.unread).await?).map(drop)
@@ -152,9 +152,9 @@ fn ended() -> Error {
     Error::new(ErrorKind::UnexpectedEof, "the peer has closed the stream")
 }
 
-/// Its kind is `Other`: `InvalidData` stands for a failure of TLS.
+/// Uses `ErrorKind::Other`, because `InvalidData` indicates a TLS failure.
 fn malformed(why: impl std::fmt::Display) -> Error {
-    Error::other(format!("the answer is not valid HTTP/1.1: {why}"))
+    Error::other(format!("invalid HTTP/1.1 response: {why}"))
 }
 
 #[cfg(test)]
@@ -177,7 +177,7 @@ mod tests {
         get(join(ours, sink()), "/", &HeaderMap::new()).await
     }
 
-    /// The body, and why it ended.
+    /// Returns the body and the error that ended it.
     async fn outcome(bytes: &[u8], step: usize) -> (Vec<u8>, String) {
         let mut all = Vec::new();
         let mut body = match response(bytes.to_vec(), step).await {
@@ -213,11 +213,11 @@ mod tests {
             (&format!("{CHUNKED}{}", format!("1;{}\r\na\r\n", &long[..1000]).repeat(40)), "bytes of framing"),
             (&format!("{CHUNKED}{}", "1\r\na\r\n".repeat(40_000)), "has closed"),
             ("HTTP/1.1 200", "has closed"),
-            ("HTTP/1.1 200 OK\r\ncontent-length: -1\r\n\r\n", "no number"),
+            ("HTTP/1.1 200 OK\r\ncontent-length: -1\r\n\r\n", "not a number"),
             ("HTTP/1.1 200 OK\r\ntransfer-encoding: gzip\r\n\r\n", "instead of chunked"),
             (&format!("HTTP/1.1 200 OK\r\na: {long}"), "more than 32768"),
             (&format!("{CHUNKED}1;{long}"), "more than 32768"),
-            (&format!("{CHUNKED}1\r\nab\r\n"), "longer than its size"),
+            (&format!("{CHUNKED}1\r\nab\r\n"), "exceeds its declared size"),
             (&format!("{CHUNKED}fffffffffffffffff\r\n"), "invalid chunk size"),
         ] {
             let (_, error) = outcome(text.as_bytes(), 1000).await;
@@ -235,7 +235,7 @@ mod tests {
         }
     }
 
-    /// Sends entries of these lengths. Returns how many bytes of them lie where the socket put them.
+    /// Sends entries of the given lengths and returns the number of bytes received without a copy.
     async fn uncopied(lengths: &[usize], chunk_bytes: usize, step: usize) -> usize {
         let (from, to) = (NodeId(1), NodeId(2));
         let (mut encoder, mut out, mut sent) = (Encoder::new(StreamType::MsgApp), GatherBuffer::default(), Vec::new());

@@ -1,12 +1,12 @@
-//! The URLs of a peer, and the choice of which one to use.
+//! URL selection for a peer.
 
 use super::identity::PeerUrlsAtIndex;
 use etcd_wire::url::Url;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{RwLock, RwLockReadGuard};
 
-/// A peer's URLs, and the one that has not failed since it was picked (etcd's urlPicker). The cluster may assign new URLs to the
-/// peer. Its process stays at the old ones until the operator restarts it at the new ones.
+/// Picks one of a peer's URLs and uses it until it fails (etcd's urlPicker). After a member update, the peer's process stays at
+/// its old URLs until the operator restarts it.
 #[derive(Debug)]
 pub(crate) struct UrlPicker {
     at: RwLock<CurrentAndPreviousUrls>,
@@ -28,20 +28,20 @@ impl UrlPicker {
         self.at().now.urls.clone()
     }
 
-    /// The same, and where the peer was before: its process may still be there.
+    /// Includes the previous URLs, where the peer's process may still be listening.
     pub(super) fn present_and_past(&self) -> Vec<Url> {
         let at = self.at();
         at.now.urls.iter().chain(&at.before).cloned().collect()
     }
 
-    /// Up to which entry of the log these are known to be its URLs.
+    /// Returns the log index as of which the URLs are valid.
     pub(super) fn as_of(&self) -> u64 {
         self.at().now.as_of
     }
 
-    /// The peer is to be found there, unless more is known already.
+    /// Updates the URLs, unless the current ones are from a later log index.
     pub(super) fn move_to(&self, there: PeerUrlsAtIndex) {
-        let mut at = self.at.write().expect("nobody panics while holding it");
+        let mut at = self.at.write().expect("lock poisoned");
         if there.as_of < at.now.as_of {
             return;
         }
@@ -51,25 +51,25 @@ impl UrlPicker {
         at.now = there;
     }
 
-    /// The one to ask, and its number.
+    /// Returns the selected URL and its index.
     pub(crate) fn pick(&self) -> Option<(usize, Url)> {
         let picked = self.picked.load(Ordering::Relaxed);
         Some((picked, self.number(picked)?))
     }
 
-    /// The URL of that number; after the last comes the first.
+    /// The index wraps around.
     pub(super) fn number(&self, number: usize) -> Option<Url> {
         let at = self.at();
         at.now.urls.get(number % at.now.urls.len().max(1)).cloned()
     }
 
-    /// Reports that the URL with this number failed. The first report moves all users to the next URL.
+    /// Reports that the URL at this index failed. The first report moves all users to the next URL.
     pub(crate) fn avoid(&self, failed: usize) {
         let _ = self.picked.compare_exchange(failed, failed.wrapping_add(1), Ordering::Relaxed, Ordering::Relaxed);
     }
 
     fn at(&self) -> RwLockReadGuard<'_, CurrentAndPreviousUrls> {
-        self.at.read().expect("nobody panics while holding it")
+        self.at.read().expect("lock poisoned")
     }
 }
 
@@ -85,6 +85,6 @@ mod tests {
         assert_eq!(urls.all(), at(1, 10).urls);
         urls.move_to(at(3, 11));
         assert_eq!((urls.all(), urls.as_of()), (at(3, 11).urls, 11));
-        assert_eq!(urls.present_and_past().len(), 2, "its process may not have moved yet");
+        assert_eq!(urls.present_and_past().len(), 2, "the previous URL must be retained");
     }
 }

@@ -5,8 +5,8 @@ use etcd_wire::codec;
 use raft::{Body, Message};
 use replica::Undecodable;
 
-/// Whether a message's entries could be applied here. One that could not would stop this member for good once it was committed, so it is
-/// not even taken into the log: the message counts as lost.
+/// Checks that a message's entries can be applied. Once committed, an undecodable entry would stop this member permanently, so
+/// the message is dropped before it reaches the log.
 pub(crate) fn check(message: &Message) -> Result<(), Undecodable> {
     match &message.body {
         Body::Append { entries, .. } => entries.iter().try_for_each(|entry| applicable(entry).map(drop)),
@@ -14,7 +14,7 @@ pub(crate) fn check(message: &Message) -> Result<(), Undecodable> {
     }
 }
 
-/// What an entry says, if it can be applied here.
+/// Decodes an entry. Fails if this member cannot apply it.
 pub(crate) fn applicable(entry: &Entry) -> Result<codec::DecodedEntry, Undecodable> {
     codec::decode(entry).map_err(|why| Undecodable(why.to_string()))
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 /// Timeout for a request to `/version`.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Rejects the first of these peers that is too new, or whose cluster is.
+/// Fails if any peer reports a server or cluster version that is too new.
 pub(crate) async fn check_peers(client: &HttpClient, urls: impl IntoIterator<Item = &Url>) -> Result<(), UnsupportedVersion> {
     let check = async |url| {
         let Some(Versions { server, cluster }) = request(client, url).await else { return Ok(()) };

@@ -10,10 +10,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
-/// For how long a peer may take nothing before the connection is given up, as in etcd.
+/// Maximum time that a write may block, as in etcd.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A socket that fails when a write has been stuck for five seconds: a peer that stopped reading is not waited for.
+/// A socket whose writes fail after blocking for five seconds, to disconnect a peer that has stopped reading.
 #[derive(Debug)]
 pub(crate) struct WatchdogStream {
     socket: TcpStream,
@@ -48,7 +48,7 @@ impl WatchdogStream {
         let stuck = self.stuck.get_or_insert_with(|| Box::pin(sleep(PATIENCE)));
         if stuck.as_mut().poll(cx).is_ready() {
             self.timed_out.0.store(true, Ordering::Relaxed);
-            return Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "the peer has read nothing for five seconds")));
+            return Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "write timed out: the peer has read nothing for five seconds")));
         }
         Poll::Pending
     }

@@ -1,4 +1,4 @@
-//! Reads whole bodies of peer requests, with limits on size, time and concurrency.
+//! Buffers peer request bodies, with limits on size, time and total memory.
 
 use crate::budget::ByteBudget;
 use bytes::{Bytes, BytesMut};
@@ -6,20 +6,20 @@ use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use std::time::Duration;
 
-/// The largest message that a request of its own may carry. Raft's appends are of a mebibyte; only a single larger entry makes a
-/// larger message, and clients' requests are bounded far below.
+/// Maximum size of a posted message. Raft appends are limited to 1 MiB unless a single entry is larger, and the client request
+/// limit is far below this value.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// The most bytes of messages that have begun to arrive.
+/// Maximum total size of partially received bodies.
 const UNREAD_BYTES_MAX: usize = 128 << 20;
-/// A body that does not get on for so long is given up: etcd's listener allows a read the same.
+/// Timeout for each read, as in etcd's listener.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What all requests together may hold.
+/// Creates the memory budget shared by all requests.
 pub(super) fn budget() -> ByteBudget {
     ByteBudget::new(UNREAD_BYTES_MAX)
 }
 
-/// The whole body; `None` if it is too long, breaks off, stands still, or finds no room.
+/// Reads the whole body. Returns `None` if it is too large, is truncated, stalls or exceeds the budget.
 pub(super) async fn whole(mut body: Incoming, budget: &ByteBudget) -> Option<Bytes> {
     if body.size_hint().lower() > MESSAGE_BYTES_MAX as u64 {
         return None;

@@ -11,7 +11,7 @@ use prost::Message;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long the asker is kept waiting while this member finds out whether it still leads.
+/// Maximum time that a query waits while this member confirms its leadership.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The reply to a peer's lease query: a body, or an error status with its text.
@@ -23,18 +23,18 @@ const UNREADABLE: (StatusCode, &str) = (StatusCode::BAD_REQUEST, "error unmarsha
 const TIMED_OUT: (StatusCode, &str) =
     (StatusCode::REQUEST_TIMEOUT, "waiting for node to catch up its applied index has timed out\n");
 
-/// Answers `/leases`.
+/// Handles `/leases`.
 pub(super) async fn renewed(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let pb::LeaseKeepAliveRequest { id } = Message::decode(body).map_err(|_| UNREADABLE)?;
     match in_time(lessor, LeaseQuery::Renew { id }, StatusCode::BAD_REQUEST).await? {
         LeaderReply::Renewed(ttl) => Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into()),
-        // Go's members ask again upon this; an answer that waited for the end would keep others from asking.
+        // Go members retry on this status. Waiting for the revocation would block other queries.
         LeaderReply::Expired => Err(TIMED_OUT),
         _ => Err(NOT_FOUND),
     }
 }
 
-/// Answers `/leases/internal`.
+/// Handles `/leases/internal`.
 pub(super) async fn looked(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let asked = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
     let pb::LeaseTimeToLiveRequest { id, keys } = asked.lease_time_to_live_request.ok_or(UNREADABLE)?;

@@ -1,7 +1,7 @@
-//! Passes clients' requests to the replica and returns its answers.
+//! Sends client requests to the replica and returns its responses.
 //!
-//! Clients' threads may fill the queue faster than the replica empties it. So a request counts until the replica has taken it, also if its
-//! client has left. From then on the replica's own bounds apply.
+//! Client threads can fill the queue faster than the replica drains it. A request therefore counts against the queue limit until
+//! it is dequeued, even if its client has disconnected. After that, the replica's limits apply.
 
 use super::unsent::AnswerReservation;
 use super::views::ViewSender;
@@ -16,56 +16,57 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::{mpsc, oneshot};
 
-/// The most bytes of requests that wait for the replica.
+/// Maximum total size of queued requests.
 const QUEUED_BYTES_MAX: usize = 512 << 20;
-/// The most bytes of reads that wait for a quorum or a worker. They leave writes their room.
+/// Maximum total size of reads waiting for a quorum or a worker. A separate budget, so that reads cannot crowd out writes.
 const READ_BYTES_MAX: usize = 128 << 20;
-/// About what a request takes beside its keys and values.
+/// Approximate memory used by a request, excluding keys and values.
 const REQUEST_BYTES: usize = 1 << 10;
 
-/// The outcome of a request: the answer, and the log position at which it was given.
+/// A response, with the log position at which it was produced.
 pub(crate) type RequestOutcome = replica::Answer<AnswerOrError>;
 
-/// A request and the channel for its answer.
+/// A request and its response channel.
 #[derive(Debug)]
 pub(crate) struct ReplicaRequest {
     pub(crate) what: Operation,
     pub(crate) answer: oneshot::Sender<RequestOutcome>,
-    /// Where it is counted what the answer takes.
+    /// Accounts for the response's memory.
     pub(crate) held: AnswerReservation,
-    /// Its place in the queue.
+    /// The request's share of the queue budget.
     pub(crate) place: BudgetShare,
 }
 
-/// The operation that a request asks for.
+/// An operation for the replica.
 #[derive(Debug)]
 pub(crate) enum Operation {
-    /// For the log.
+    /// A command to propose.
     Write(Command),
-    /// The same for a command that may read spans. If its answer is deferred, the view for it is sent first.
+    /// A write that may also read ranges. If its response is deferred, the read view is sent first.
     DeferrableWrite(Command, ViewSender),
-    /// Of the state that all agree on.
+    /// A linearizable read.
     Read(Query),
-    /// A read of nothing, for all who wait for a quorum. The replica sets the flag before it asks the quorum: later reads need another.
+    /// A read index request shared by several readers. The replica sets the flag before contacting the quorum; later reads need a
+    /// new request.
     Confirm(Arc<AtomicBool>),
-    /// Of the state here.
+    /// A serializable read.
     ReadHere(Query),
-    /// Report that the announcement of this process was applied. It gets no response.
+    /// Reports that this process's announcement was applied. Has no response.
     Announced,
-    /// Hand leadership over.
+    /// Transfers leadership.
     Transfer(Option<NodeId>),
-    /// Bring the data file up to what is applied; answered, with nothing, once it is.
+    /// Flushes all applied entries to the data file, then responds.
     Settle,
-    /// Say when nothing is left here of what compactions made unreadable, in memory and in the data file.
+    /// Responds once all compacted revisions are removed from memory and from the data file.
     Swept,
-    /// A checksum. It may take long; nobody else waits for it.
+    /// Computes a checksum. May be slow, but blocks no other request.
     Checksum(ChecksumScope),
 }
 
-/// The reason why the state machine gave no answer.
+/// The reason why a request got no response from the state machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum NoAnswer {
-    /// The replica refused.
+    /// The replica rejected the request.
     Refused(Refusal),
     /// The member is stopping.
     Stopped,
@@ -97,22 +98,22 @@ impl ReplicaHandle {
         }
     }
 
-    /// A place for something else that waits for the replica's thread, if there is room.
+    /// Reserves queue space for work that waits for the replica thread. Fails if the queue is full.
     pub(crate) fn place(&self, bytes: usize) -> Result<BudgetShare, NoAnswer> {
         self.queued.take(REQUEST_BYTES + bytes).ok_or(NoAnswer::Refused(Refusal::TooManyRequests))
     }
 
-    /// A place for a read that waits, if there is room.
+    /// Reserves space for a pending read. Fails if the read budget is exhausted.
     pub(crate) fn read_place(&self, bytes: usize) -> Result<BudgetShare, NoAnswer> {
         self.reads.take(REQUEST_BYTES + bytes).ok_or(NoAnswer::Refused(Refusal::TooManyRequests))
     }
 
-    /// Asks, and waits for the answer of the machine. The replica sees to it that one comes in time.
+    /// Sends a request and waits for the state machine's response. The replica enforces the timeout.
     pub(crate) async fn ask(&self, what: Operation) -> Result<AnswerOrError, NoAnswer> {
         self.ask_for_much(what).await.map(|(response, _)| response)
     }
 
-    /// The same; the answer counts for as long as what comes with it is held.
+    /// Like [`Self::request`]. The response counts as unsent until the returned reservation is dropped.
     pub(crate) async fn ask_for_much(&self, what: Operation) -> Result<(AnswerOrError, AnswerReservation), NoAnswer> {
         let held = AnswerReservation::default();
         match self.held_outcome(what, held.clone()).await? {
@@ -122,8 +123,8 @@ impl ReplicaHandle {
         }
     }
 
-    /// Returns once a quorum has confirmed what is applied here: whatever is read here from now on is no older than the call (Raft thesis §6.4).
-    /// Calls that come before the replica's next turn share one request. Meanwhile the caller holds a query of so many bytes.
+    /// Waits for a read index, after which local reads are at least as recent as this call (Raft thesis §6.4). Calls made before
+    /// the replica's next iteration share one request. `bytes` is the size of the query that the caller holds while waiting.
     pub(crate) async fn confirm(&self, bytes: usize) -> Result<(), NoAnswer> {
         let _place = self.read_place(bytes)?;
         let outcome = {
@@ -132,7 +133,7 @@ impl ReplicaHandle {
             let open = latest.get_or_insert_with(|| {
                 let ((answer, answered), is_taken) = (oneshot::channel(), Arc::<AtomicBool>::default());
                 let (what, place) = (Operation::Confirm(is_taken.clone()), self.queued.overdraw(0));
-                // If the replica is gone, so is the way back.
+                // If the replica has stopped, the response channel closes and reports it.
                 let _ = self.asks.send(ReplicaRequest { what, answer, held: AnswerReservation::default(), place });
                 SharedReadIndex { is_taken, outcome: answered.shared() }
             });
@@ -145,7 +146,7 @@ impl ReplicaHandle {
         }
     }
 
-    /// Asks for the hand-over of leadership.
+    /// Requests a leadership transfer.
     pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<(), NoAnswer> {
         match self.outcome(Operation::Transfer(to)).await? {
             RequestOutcome::Refused(refusal) => Err(NoAnswer::Refused(refusal)),
@@ -153,17 +154,17 @@ impl ReplicaHandle {
         }
     }
 
-    /// Returns when nothing is left here of what compactions made unreadable.
+    /// Waits until all compacted revisions are physically removed.
     pub(crate) async fn swept(&self) {
         let _ = self.outcome(Operation::Swept).await;
     }
 
-    /// Brings the data file up to what is applied.
+    /// Flushes all applied entries to the data file.
     pub(crate) async fn settle(&self) {
         let _ = self.outcome(Operation::Settle).await;
     }
 
-    /// Where the machine stands here.
+    /// Returns the status of the local state machine.
     pub(crate) async fn machine_status(&self) -> Option<keyspace::Status> {
         match self.ask(Operation::ReadHere(Query::Status)).await {
             Ok(Ok(Answer::Status(status))) => Some(status),
@@ -171,7 +172,7 @@ impl ReplicaHandle {
         }
     }
 
-    /// The checksum of the history here up to a revision; 0: now.
+    /// Hashes the local history up to `revision`, where 0 means the current revision.
     pub(crate) async fn hash_kv(&self, revision: i64) -> Option<Result<HashKv, KeyspaceError>> {
         match self.ask(Operation::Checksum(ChecksumScope::History(revision))).await {
             Ok(Ok(Answer::HashKv(hash))) => Some(Ok(hash)),
@@ -180,17 +181,17 @@ impl ReplicaHandle {
         }
     }
 
-    /// Who is in the cluster and who was removed, as far as it was applied here; `None` if the member is stopping.
+    /// Returns the locally applied current and removed members, or `None` if the member is stopping.
     pub(crate) async fn members(&self) -> Option<MembersAnswer> {
         self.listed(Operation::ReadHere(Query::Members)).await
     }
 
-    /// The same, as all agree on it now; `None` also if they do not get to it in time.
+    /// Like [`Self::members`], but linearizable. Also returns `None` on timeout.
     pub(crate) async fn agreed_members(&self) -> Option<MembersAnswer> {
         self.listed(Operation::Read(Query::Members)).await
     }
 
-    /// The version that all members speak, once it is agreed.
+    /// Returns the cluster version, if it has been decided.
     pub(crate) async fn cluster_version(&self) -> Option<String> {
         self.machine_status().await?.cluster_version
     }
@@ -202,7 +203,7 @@ impl ReplicaHandle {
         }
     }
 
-    /// Asks, and waits for what comes of it.
+    /// Sends a request and waits for the raw outcome.
     pub(crate) async fn outcome(&self, what: Operation) -> Result<RequestOutcome, NoAnswer> {
         self.held_outcome(what, AnswerReservation::default()).await
     }

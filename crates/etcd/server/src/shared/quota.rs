@@ -1,9 +1,9 @@
-//! The space quota: how much a member may hold before it refuses to store more.
+//! The space quota.
 //!
-//! As in etcd the member that a client asks refuses, before anything reaches the log, and raises the alarm NOSPACE through the log,
-//! upon which all members refuse. Otherwise than in etcd it counts the bytes of the history that is held, not those of a file that
-//! never shrinks: a compaction makes room by itself, and when it has for a while, the member clears the alarm that it raised. Who follows
-//! etcd's guide disarms the alarm before that, and sees it go.
+//! As in etcd, the member that receives a write rejects it before proposing it and raises the NOSPACE alarm through the log,
+//! after which all members reject writes. Unlike in etcd, usage is the size of the retained history rather than of a file that
+//! never shrinks. Compaction alone therefore frees space, and the member clears its alarm once space has been free for a while.
+//! That delay lets an operator who follows etcd's guide disarm the alarm manually and see it clear.
 
 use super::handle::{Operation, ReplicaHandle};
 use consensus::NodeId;
@@ -13,13 +13,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
-/// What a lease counts as (etcd: leaseOverhead).
+/// Quota cost of a lease (etcd: leaseOverhead).
 pub(crate) const LEASE_BYTES: u64 = 64;
-/// What a key counts beside its own bytes (etcd: kvOverhead).
+/// Quota overhead per key (etcd: kvOverhead).
 const KEY_BYTES: u64 = 256;
-/// The alarm is cleared when more than this part of the quota is free, so that it does not go up and down with every put.
+/// The alarm clears once free space exceeds the quota divided by this value, so that it does not flap with every put.
 const ROOMY_PART: u64 = 10;
-/// How often a member looks whether its alarm is still right.
+/// Interval at which a member re-evaluates its alarm.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// The space quota and the current usage.
@@ -27,27 +27,26 @@ const LOOK: Duration = Duration::from_secs(1);
 pub(crate) struct Quota {
     most: Option<u64>,
     held: AtomicU64,
-    /// The alarm of this member is raised, or about to be, or must not be touched.
+    /// Set if this member's alarm is raised, is being raised, or must not be changed.
     raised: AtomicBool,
 }
 
 impl Quota {
-    /// `most` bytes; `None`: any number.
+    /// `limit` is in bytes. `None` means unlimited.
     pub(crate) fn new(most: Option<u64>) -> Quota {
         Quota { most, held: AtomicU64::new(0), raised: AtomicBool::new(false) }
     }
 
-    /// Notes how much is held now.
     pub(crate) fn note(&self, bytes: u64) {
         self.held.store(bytes, Ordering::Relaxed);
     }
 
-    /// Whether so many bytes more may be stored. Nothing always may.
+    /// Returns whether `bytes` more fit within the quota. Zero bytes always fit.
     pub(crate) fn affords(&self, bytes: u64) -> bool {
         bytes == 0 || self.most.is_none_or(|most| self.held().saturating_add(bytes) < most)
     }
 
-    /// What is to become of this member's own alarm, if anything.
+    /// Returns the change, if any, that this member's alarm needs.
     fn wanted(&self, raised: bool) -> Option<AlarmAction> {
         let most = self.most?;
         if raised {
@@ -62,12 +61,11 @@ impl Quota {
     }
 }
 
-/// What a put would take.
 pub(crate) fn of_put(put: &PutRequest) -> u64 {
     KEY_BYTES + (put.key.len() + put.value.len()) as u64
 }
 
-/// What the costlier branch of a transaction would take, with those within it.
+/// Returns the cost of a transaction's costlier branch, including nested transactions.
 pub(crate) fn of_txn(txn: &TxnRequest) -> u64 {
     let branch = |ops: &[Op]| {
         ops.iter()
@@ -81,24 +79,24 @@ pub(crate) fn of_txn(txn: &TxnRequest) -> u64 {
     branch(&txn.success).max(branch(&txn.failure))
 }
 
-/// Raises the alarm of member `me`, unless it is already raised. So clients that keep writing add no more log entries.
+/// Raises the alarm of member `me` unless it is already raised, so that further rejected writes add no log entries.
 pub(crate) async fn raise(handle: &ReplicaHandle, quota: &Quota, me: NodeId) {
     if quota.raised.swap(true, Ordering::Relaxed) {
         return;
     }
-    warn!("the quota is used up: raising the alarm NOSPACE");
+    warn!("space quota exceeded; raising the NOSPACE alarm");
     change(handle, me, AlarmAction::Activate).await;
 }
 
 async fn change(handle: &ReplicaHandle, me: NodeId, action: AlarmAction) {
     let request = AlarmRequest { action, member: me.0, alarm: AlarmKind::NoSpace };
     if let Err(why) = handle.ask(Operation::Write(Command::Alarm(request))).await {
-        warn!(?why, "could not change the alarm NOSPACE");
+        warn!(?why, "failed to update the NOSPACE alarm");
     }
 }
 
-/// Keeps the alarm of member `me` right, as long as it lives: other members' clients fill it, too, and compactions make room. There has to be
-/// room for `patience` before it is cleared.
+/// Keeps the alarm of member `me` in sync with its usage, which also changes with writes through other members and with
+/// compaction. Space must stay free for `clear_delay` before the alarm is cleared.
 pub(crate) async fn keep_alarm(handle: ReplicaHandle, quota: Arc<Quota>, me: NodeId, patience: Duration) {
     if quota.most.is_none() {
         return;
@@ -108,7 +106,8 @@ pub(crate) async fn keep_alarm(handle: ReplicaHandle, quota: Arc<Quota>, me: Nod
         tokio::time::sleep(LOOK).await;
         let Some(status) = handle.machine_status().await else { return };
         let raised = status.alarms.contains(&Alarm { alarm: AlarmKind::NoSpace, member: me.0 });
-        // Whatever changes this alarm lifts what CORRUPT forbids, as in etcd (keyspace's `Alarms::apply`). That is for people to do.
+        // As in etcd, any change to this alarm also lifts the restrictions of CORRUPT (keyspace's `Alarms::apply`). Only an
+        // operator may do that.
         let corrupt = status.alarms.iter().any(|alarm| alarm.alarm == AlarmKind::Corrupt);
         quota.raised.store(raised || corrupt, Ordering::Relaxed);
         if corrupt {
@@ -121,7 +120,7 @@ pub(crate) async fn keep_alarm(handle: ReplicaHandle, quota: Arc<Quota>, me: Nod
         match wanted {
             Some(AlarmAction::Activate) => raise(&handle, &quota, me).await,
             Some(action) if roomy_since.get_or_insert_with(Instant::now).elapsed() >= patience => {
-                info!("there is room again: clearing the alarm NOSPACE");
+                info!("space is available again; clearing the NOSPACE alarm");
                 change(&handle, me, action).await;
             }
             _ => {}
@@ -152,7 +151,7 @@ mod tests {
         quota.note(900);
         assert!(quota.affords(99) && !quota.affords(100));
         quota.note(2000);
-        assert!(quota.affords(0), "deleting needs no room");
+        assert!(quota.affords(0), "deletes need no space");
     }
 
     #[test]

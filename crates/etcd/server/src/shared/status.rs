@@ -13,20 +13,20 @@ use tokio::sync::watch;
 
 pub(crate) use replica::Status;
 
-/// How many decisions are kept in memory; the journal on the disk has more.
+/// Maximum number of decisions kept in memory. The journal on disk has more.
 const DECISIONS_KEPT: usize = 64;
 
 /// The shared status. The replica writes it, and the other tasks read it.
 #[derive(Clone, Debug)]
 pub(crate) struct StatusBoard {
     inner: Arc<Mutex<StatusState>>,
-    /// Every call of a client asks for it, on any thread. So it is behind no lock.
+    /// Lock-free, because every client request reads it, from any thread.
     term_and_role: Arc<ArcSwap<TermAndRole>>,
     leadership: watch::Sender<Leadership>,
     startup: watch::Sender<StartupState>,
     /// Whether `startup` is `Serving`. Every request reads it, so it has no lock.
     is_serving: Arc<AtomicBool>,
-    /// A reader has asked for the last index of each log.
+    /// Set when a reader has requested each member's last log index.
     logs_wanted: Arc<AtomicBool>,
 }
 
@@ -44,18 +44,18 @@ impl TermAndRole {
     }
 }
 
-/// The leader, its term, and whether an entry of that term has been applied here.
+/// The leader, its term, and whether an entry of that term has been applied locally.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Leadership {
     pub(crate) term: u64,
     pub(crate) leader: Option<NodeId>,
     pub(crate) settled: bool,
-    /// Since when nobody leads.
+    /// Start of the current leaderless period.
     pub(crate) leaderless: Option<Instant>,
 }
 
 impl Leadership {
-    /// `leaderless`: since when nobody led until now.
+    /// `leaderless_since` is the previous value of that field.
     fn of(status: &Status, leaderless: Option<Instant>) -> Leadership {
         let settled = status.leader.is_some() && status.applied.epoch == status.epoch;
         let leaderless = status.leader.is_none().then(|| leaderless.unwrap_or_else(Instant::now));
@@ -68,7 +68,7 @@ struct StatusState {
     status: Status,
     revision: i64,
     decisions: VecDeque<StatusEvent>,
-    /// While this member leads.
+    /// Populated only on the leader.
     learners: Vec<LearnerProgress>,
     overdue_promotion: Option<String>,
     reigns: LeaderHistory,
@@ -99,7 +99,7 @@ impl StatusBoard {
         }
     }
 
-    /// Notes where the replica stands; true if the leader is another than before.
+    /// Updates the status. Returns true if the leader changed.
     pub(crate) fn note(&self, status: Status, revision: i64) -> bool {
         let mut inner = self.inner();
         let changed = inner.status.leader != status.leader;
@@ -135,7 +135,7 @@ impl StatusBoard {
         self.is_serving.load(Ordering::Acquire)
     }
 
-    /// Returns once the member serves clients.
+    /// Waits until the member serves clients.
     pub(crate) async fn serving(&self) {
         // The sender is in `self`, so the channel stays open.
         let _ = self.startup.subscribe().wait_for(|state| *state == StartupState::Serving).await;
@@ -145,19 +145,18 @@ impl StatusBoard {
         self.inner().overdue_promotion = warning;
     }
 
-    /// The warning about a member that should be voting by now.
+    /// Returns the warning about an overdue learner promotion, if any.
     pub(crate) fn overdue_promotion(&self) -> Option<String> {
         self.inner().overdue_promotion.clone()
     }
 
-    /// Notes how far the learners have come.
     pub(crate) fn note_learners(&self, learners: impl Iterator<Item = LearnerProgress>) {
         let noted = &mut self.inner().learners;
         noted.clear();
         noted.extend(learners);
     }
 
-    /// How far the learners have come, if this member leads.
+    /// Returns the learners' progress. Empty unless this member is the leader.
     pub(crate) fn learners(&self) -> Vec<LearnerProgress> {
         self.inner().learners.clone()
     }
@@ -170,18 +169,18 @@ impl StatusBoard {
         inner.decisions.push_back(event);
     }
 
-    /// Who led in the last minutes, by their ids.
+    /// Returns the leaders of the last few minutes, by member id.
     pub(crate) fn reigns(&self) -> Vec<LeaderPeriod> {
         self.inner().reigns.all()
     }
 
-    /// The last index of each log, as far as it is known here. The values were recorded just after the previous call.
+    /// Returns each member's last known log index and requests a refresh. The values date from just after the previous call.
     pub(crate) fn look_at_logs(&self) -> SmallMap<NodeId, u64> {
         self.logs_wanted.store(true, Ordering::Relaxed);
         self.inner().logs.clone()
     }
 
-    /// Records the last index of each log, if a reader has asked for them since they were last recorded.
+    /// Records each member's last log index, if a refresh was requested.
     pub(crate) fn note_logs<I: Iterator<Item = (NodeId, u64)>>(&self, logs: impl FnOnce() -> I) {
         if self.logs_wanted.load(Ordering::Relaxed) {
             self.logs_wanted.store(false, Ordering::Relaxed);
@@ -189,7 +188,7 @@ impl StatusBoard {
         }
     }
 
-    /// Tells of every change of leadership.
+    /// Subscribes to leadership changes.
     pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
     }
@@ -202,7 +201,7 @@ impl StatusBoard {
         self.inner().status
     }
 
-    /// The revision now, for the headers of answers that have none of their own.
+    /// Returns the current revision, for the headers of responses that carry none.
     pub(crate) fn revision(&self) -> i64 {
         self.inner().revision
     }
@@ -213,7 +212,7 @@ impl StatusBoard {
     }
 
     fn inner(&self) -> MutexGuard<'_, StatusState> {
-        self.inner.lock().expect("nobody panics while holding it")
+        self.inner.lock().expect("lock poisoned")
     }
 }
 
@@ -221,8 +220,8 @@ impl StatusBoard {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LearnerProgress {
     pub(crate) id: NodeId,
-    /// The last entry that it is known to hold.
+    /// The learner's match index.
     pub(crate) matched: u64,
-    /// The last entry of the leader.
+    /// The leader's last log index.
     pub(crate) last: u64,
 }

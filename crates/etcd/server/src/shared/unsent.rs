@@ -1,10 +1,10 @@
-//! Accounts for answers that clients have not read yet. An answer counts from when the replica builds it until its client has it.
-//! The total limits how many more are built.
+//! Memory accounting for responses, from when the replica builds one until its client has received it. The total limits how many
+//! more are built.
 
 use crate::budget::{BudgetShare, ByteBudget};
 use std::sync::{Arc, OnceLock};
 
-/// The total size of the unread answers. Clones share it.
+/// The total size of unsent responses, shared by all clones.
 #[derive(Clone, Debug)]
 pub(crate) struct UnreadAnswers {
     budget: ByteBudget,
@@ -16,46 +16,47 @@ impl UnreadAnswers {
         UnreadAnswers { budget: ByteBudget::new(most), most }
     }
 
-    /// Whether there is room for large answers, too.
+    /// Returns whether large responses may still be built.
     pub(crate) fn has_room(&self) -> bool {
         !self.budget.is_spent()
     }
 
-    /// Whether there is no room for small ones either. They may go on for longer, so that who leaves large ones unread does not keep
-    /// others from their keys.
+    /// Returns whether even small responses must be rejected. Their limit is higher, so that a client that leaves large responses
+    /// unread cannot block other clients' key lookups.
     pub(crate) fn is_full(&self) -> bool {
         self.budget.is_overdrawn(self.most)
     }
 
-    /// Counts an answer that is there.
+    /// Accounts for a response that already exists, even beyond the limit.
     pub(crate) fn hold(&self, bytes: usize) -> BudgetShare {
         self.budget.overdraw(bytes)
     }
 }
 
-/// The memory that an answer uses between the replica and the client. The last holder releases it, even if the client has left.
+/// The memory of a response between the replica and the client. Released when the last clone is dropped, even if the client has
+/// disconnected.
 #[derive(Clone, Debug)]
 pub(crate) struct AnswerReservation(Option<Arc<OnceLock<BudgetShare>>>);
 
 impl Default for AnswerReservation {
-    /// Of an answer that is still to come.
+    /// Creates an empty reservation for a future response.
     fn default() -> AnswerReservation {
         AnswerReservation(Some(Arc::default()))
     }
 }
 
 impl AnswerReservation {
-    /// Of an answer that does not count.
+    /// Creates a reservation that accounts for nothing.
     pub(crate) fn none() -> AnswerReservation {
         AnswerReservation(None)
     }
 
-    /// Of an answer that is there.
+    /// Creates a reservation for an existing response.
     pub(crate) fn of(unsent: &UnreadAnswers, bytes: usize) -> AnswerReservation {
         AnswerReservation(Some(Arc::new(unsent.hold(bytes).into())))
     }
 
-    /// The answer is there, and this is what it takes.
+    /// Charges the response's size once it is built.
     pub(crate) fn count(&self, unsent: &UnreadAnswers, bytes: usize) {
         if let Some(share) = self.0.as_ref().filter(|_| bytes > 0) {
             let _ = share.set(unsent.hold(bytes));
@@ -76,7 +77,7 @@ mod tests {
         asks.count(&unsent, 60);
         assert!(!unsent.has_room() && unsent.is_full());
         drop(waiting);
-        assert!(unsent.is_full(), "its client has it");
+        assert!(unsent.is_full(), "the client still holds the reservation");
         drop(asks);
         assert!(!unsent.has_room() && !unsent.is_full());
         drop(asked);

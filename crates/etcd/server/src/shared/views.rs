@@ -1,4 +1,4 @@
-//! The published view of the keys, which the replica's thread shares with readers. `etcd_member::Publisher` has the rules.
+//! The read view that the replica thread publishes to readers. See `etcd_member::Publisher` for the publication rules.
 
 use arc_swap::{ArcSwapOption, Guard};
 use etcd_storage::FrozenValues;
@@ -7,18 +7,18 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The keys at one moment.
+/// A point-in-time view of the keyspace.
 pub(crate) type ReadView = keyspace::ReadView<FrozenValues>;
 
-/// Carries the view for a deferred answer from the replica to the client's call.
+/// Sends the view for a deferred response from the replica to the request handler.
 pub(crate) type ViewSender = tokio::sync::oneshot::Sender<Arc<ReadView>>;
 
 thread_local! {
-    /// A reader on the replica's own thread never comes during a turn.
+    /// True on the replica's thread, where a reader can never run during an iteration.
     static PUBLISHES: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The slot that holds the published view. It is empty during some turns.
+/// The slot that holds the published view. It is empty during some iterations of the replica loop.
 #[derive(Default)]
 pub(crate) struct PublishedView {
     view: ArcSwapOption<ReadView>,
@@ -38,12 +38,12 @@ impl PublishedView {
         self.view.store(None);
     }
 
-    /// Whether another thread has asked for the view since this was last called.
+    /// Returns whether another thread has requested the view since the last call.
     pub(crate) fn take_wanted(&self) -> bool {
         self.is_wanted.load(Ordering::Relaxed) && self.is_wanted.swap(false, Ordering::Relaxed)
     }
 
-    /// The view, if there is one now.
+    /// Returns `None` while the view is withdrawn.
     pub(crate) fn get(&self) -> Option<BorrowedView> {
         let view = self.view.load();
         if (view.is_none() || !PUBLISHES.get()) && !self.is_wanted.load(Ordering::Relaxed) {
@@ -54,7 +54,7 @@ impl PublishedView {
 }
 
 impl BorrowedView {
-    /// The view, for longer.
+    /// Converts the borrow into an owned reference.
     pub(crate) fn keep(self) -> Arc<ReadView> {
         Arc::clone(&self)
     }
@@ -64,6 +64,6 @@ impl Deref for BorrowedView {
     type Target = Arc<ReadView>;
 
     fn deref(&self) -> &Arc<ReadView> {
-        self.0.as_ref().expect("it is borrowed only if it is there")
+        self.0.as_ref().expect("a borrowed view is never empty")
     }
 }

@@ -1,13 +1,13 @@
-//! Connects clients' watch streams to the replica's task.
+//! Connects client watch streams to the replica task.
 //!
 //! ```text
-//!   WatchService ─ WatchCommand ▶ Streams, beside the replica ─ MessageToWatchStream ▶ WatchService ──▶ HTTP/2
-//!    one per client stream        keyspace::WatchDispatcher                            a queue per stream, as long as its room
-//!         ╰────────────────────── took ◀─────────────────────────────────────────────────╯
+//!   WatchService ─ WatchCommand ▶ Streams (replica loop) ─ MessageToWatchStream ▶ WatchService ──▶ HTTP/2
+//!    one per client stream        keyspace::WatchDispatcher                       one bounded queue per stream
+//!         ╰────────────────────── consumed ◀──────────────────────────────────────────╯
 //! ```
 //!
-//! Nobody waits for a client: what it does not take stays in its stream's queue up to the stream's room, and beyond that the watcher
-//! is left behind with nothing but a cursor, to replay the history when the client reads again.
+//! A slow client never blocks the member. Unread events are queued up to the stream's limit. Beyond that, the watcher keeps only
+//! a cursor and replays the history when the client resumes reading.
 
 use crate::budget::BudgetShare;
 use etcd_member::WatchStreamRequest;
@@ -22,27 +22,25 @@ use tokio::sync::mpsc;
 pub(crate) enum WatchCommand {
     /// A client opened a stream.
     Open {
-        /// Its id.
         stream: StreamId,
-        /// The channel for messages to the stream.
         said: mpsc::UnboundedSender<MessageToWatchStream>,
-        /// Its place in the queue.
+        /// The command's share of the queue budget.
         _place: BudgetShare,
     },
-    /// The client asks for something.
+    /// A client request on an open stream.
     Request(StreamId, WatchStreamRequest),
-    /// The member stops: streams end.
+    /// Ends all streams at shutdown.
     Stop,
 }
 
 /// A message from the member to a watch stream.
 #[derive(Debug)]
 pub(crate) enum MessageToWatchStream {
-    /// The answer to a request; some have none.
+    /// Completes a request, with its response if it has one.
     Answer(Option<WatchResponse>),
-    /// Something that happened.
+    /// An unsolicited message, such as events.
     News(WatchResponse),
-    /// The stream ends.
+    /// Ends the stream with this error.
     End(KnownError),
 }
 
@@ -67,7 +65,7 @@ impl WatchHandle {
         (stream, hears)
     }
 
-    /// Passes on what a stream asks. A member that is gone has ended all streams.
+    /// Send errors are ignored: a stopped member has already ended all streams.
     pub(crate) fn tell(&self, ask: WatchCommand) {
         let _ = self.asks.send(ask);
     }

@@ -1,4 +1,4 @@
-//! Worker threads for jobs that would block a serving thread too long: large reads, large answers, checksums.
+//! Worker threads for jobs that would block a serving thread too long: large reads, large responses and checksums.
 
 use crate::priority::give_way;
 use keyspace::Query;
@@ -8,23 +8,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 use storage::paced;
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// There may be so many workers of each kind even on few cores: two checksums may take one each for long.
+/// Minimum pool size, even with few cores: two checksums may each occupy a thread for a long time.
 const THREADS_MIN: usize = 4;
 
-/// One type for all jobs, so that tokio's tasks are compiled once for them.
+/// Type-erased, so that tokio's task code is instantiated only once.
 type Job = Box<dyn FnOnce() + Send>;
 
-/// The workers of a member. They start when there is work, and end when there has been none for a while.
+/// A member's worker pools. Threads start on demand and exit when idle.
 pub(crate) struct Workers {
-    /// For reads that are not quick, such as pages.
+    /// For slower reads, such as pages of a range.
     pub(crate) readers: WorkerThreadPool,
-    /// For reads that sort, filter or compare a whole span. Pages must not wait behind those.
+    /// For reads that sort, filter or compare a whole range. Separate, so that paginated reads do not queue behind them.
     pub(crate) scanners: WorkerThreadPool,
-    /// For checksums and the rest of long ranges. They have a lower priority.
+    /// Low-priority threads for checksums and the remainder of large ranges.
     pub(crate) background: WorkerThreadPool,
 }
 
-/// Threads with a queue.
 pub(crate) struct WorkerThreadPool(Option<Runtime>);
 
 impl Workers {
@@ -42,27 +41,28 @@ impl Workers {
         })
     }
 
-    /// The workers that read the answer to a query, or its beginning.
+    /// Returns the pool that builds the response to `query`, or its first part.
     pub(crate) fn for_query(&self, query: &Query) -> &WorkerThreadPool {
         if query.is_scan() { &self.scanners } else { &self.readers }
     }
 }
 
 impl WorkerThreadPool {
-    /// Runs `make` on one of the pool's threads.
+    /// Runs `work` on one of the pool's threads.
     pub(crate) fn run<T: Send + 'static>(&self, make: impl FnOnce() -> T + Send + 'static) -> impl Future<Output = T> + 'static {
-        run_on(self.0.as_ref().expect("it is there until this is dropped").handle().clone(), make)
+        run_on(self.0.as_ref().expect("runtime is present until drop").handle().clone(), make)
     }
 }
 
 impl Drop for WorkerThreadPool {
     fn drop(&mut self) {
-        // Their jobs only read.
+        // The jobs are read-only, so there is no need to wait for them.
         self.0.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
 
-/// Runs `make` here, or on another thread if `is_much`: this one has other clients, and may be the replica's.
+/// Runs the closure inline, or on a blocking thread if `is_large`. The current thread serves other clients and may be the
+/// replica's.
 pub(crate) async fn make<T: Send + 'static>(is_much: bool, make: impl FnOnce() -> T + Send + 'static) -> T {
     if is_much { run_on(Handle::current(), make).await } else { make() }
 }
@@ -71,7 +71,7 @@ async fn run_on<T: Send + 'static>(pool: Handle, make: impl FnOnce() -> T + Send
     let made = Arc::new(Mutex::new(None));
     let place = made.clone();
     let job: Job = Box::new(move || {
-        // The job is skipped if its caller has gone.
+        // Skip the job if the caller was cancelled.
         if Arc::strong_count(&place) > 1 {
             let made = paced(|| catch_unwind(AssertUnwindSafe(make)));
             *place.lock().unwrap_or_else(PoisonError::into_inner) = Some(made);
@@ -81,7 +81,7 @@ async fn run_on<T: Send + 'static>(pool: Handle, make: impl FnOnce() -> T + Send
     let made = made.lock().unwrap_or_else(PoisonError::into_inner).take();
     match made {
         Some(made) => made.unwrap_or_else(|panic| resume_unwind(panic)),
-        // The member stops.
+        // The member is shutting down.
         None => std::future::pending().await,
     }
 }

@@ -14,12 +14,13 @@ use runtime::clock::Clock;
 use std::time::Duration;
 use storage::RecoveredLogMetadata;
 
-/// How many bytes of the log's beginning are read at a time.
+/// Batch size for reading the start of the log.
 const READ_BYTES: usize = 1 << 20;
-/// The state machine itself reads spans of up to so many keys for a command. A span beyond that is left entirely to a worker.
+/// Maximum number of keys in a range that the state machine reads inline for a command. Larger ranges are deferred entirely to a
+/// worker.
 const UNDEFERRED_KEYS_MAX: usize = 16;
 
-/// Who is in the cluster.
+/// Recovers the membership.
 pub(crate) fn recover(store: &OpenedMemberFolder) -> Result<StoredMemberList, FatalError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     if members.is_empty() {
@@ -28,7 +29,8 @@ pub(crate) fn recover(store: &OpenedMemberFolder) -> Result<StoredMemberList, Fa
     Ok(StoredMemberList::of(members.into_values()))
 }
 
-/// Before anything is applied the log is whole, and begins with an entry for each founder.
+/// Reads the initial members from the log. Until something is applied, the log is uncompacted and starts with one entry per
+/// initial member.
 fn founders(store: &OpenedMemberFolder) -> Result<SmallMap<u64, Member>, FatalError> {
     let mut members = SmallMap::new();
     let reader = store.log.reader();
@@ -43,7 +45,7 @@ fn founders(store: &OpenedMemberFolder) -> Result<SmallMap<u64, Member>, FatalEr
             if entry.kind != EntryKind::Configuration {
                 return Ok(members);
             }
-            let why = |error| FatalError::Log(format!("the log's entry {} cannot be understood: {error}", entry.position));
+            let why = |error| FatalError::Log(format!("cannot decode log entry {}: {error}", entry.position));
             let (_, change) = ConfChange::decode(&entry.data).map_err(why)?;
             if let Some(MemberChange::Add(member)) = change {
                 members.insert(member.id, member);
@@ -53,15 +55,15 @@ fn founders(store: &OpenedMemberFolder) -> Result<SmallMap<u64, Member>, FatalEr
     Ok(members)
 }
 
-/// The shortest lease in seconds. etcd counts in heartbeats: one and a half election timeouts in whole heartbeats, then in whole seconds. All
-/// members must come to the same.
+/// Returns the minimum lease TTL in seconds. All members must agree, so it is rounded as in etcd: 1.5 election timeouts in whole
+/// heartbeats, then in whole seconds.
 fn min_lease_ttl(heartbeat: Duration, election: Duration) -> i64 {
     let ticks = election.as_millis() / heartbeat.as_millis().max(1);
     let least = ticks * 3 / 2 * heartbeat.as_millis();
     i64::try_from(least.div_ceil(1000)).unwrap_or(i64::MAX)
 }
 
-/// The two halves of the member that goes on from there.
+/// Builds the protocol and the replica from the recovered state.
 pub(crate) fn member(
     config: &Config,
     log: &RecoveredLogMetadata,
@@ -95,9 +97,9 @@ pub(crate) fn member(
         request_timeout: config.request_timeout(),
         lost_link_timeout: config.election_timeout,
         stall_timeout: config.election_timeout,
-        // About a round of three busy members on one machine.
+        // About one replication round for three busy members on one host.
         batch_delay_max: Duration::from_millis(3),
-        // The machine's data file is all the snapshot there is.
+        // The data file serves as the snapshot.
         snapshot_entries: u64::MAX,
         snapshot_bytes: u64::MAX,
         entries_kept: config.snapshot_catchup_entries,

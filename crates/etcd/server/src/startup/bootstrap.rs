@@ -1,4 +1,4 @@
-//! A member's first start: founding a cluster together with the others.
+//! Bootstraps a new cluster at a member's first start.
 
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
@@ -20,14 +20,14 @@ use std::time::Duration;
 use storage::Identity;
 use tracing::{info, warn};
 
-/// How long another member may take to say whether it knows this one. Of that it may wait 400 ms for a quorum.
+/// Timeout for querying whether a peer knows this member. The peer may spend 400 ms of it waiting for a quorum.
 const ASKING: Duration = Duration::from_secs(2);
-/// How long until those that did not say are asked again.
+/// Delay before querying unresponsive peers again.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Minimum time to wait for a connection from an unlisted peer. Peers dial a missing member every 100 ms.
 const DIAL_WAIT_MIN: Duration = Duration::from_millis(300);
 
-/// Makes a member in an empty folder.
+/// Bootstraps a member in an empty data directory.
 pub(crate) async fn found(
     blank: BlankFolder,
     config: &Config,
@@ -41,20 +41,21 @@ pub(crate) async fn found(
     gate.say_unborn(identity);
     refuse_if_known(config, identity, client).await?;
     if config.initial_cluster.len() == 1 && !config.found_anew {
-        // The first member of a cluster that has grown keeps an --initial-cluster of itself alone, as with kubeadm. After losing its data it
-        // has no peer to ask, and would bootstrap a second cluster with the same id. But the peers keep dialing it.
+        // The first member of a cluster that later grew still lists only itself in --initial-cluster, as with kubeadm. After
+        // losing its data it has no peer to query and would bootstrap a second cluster with the same id. Its former peers keep
+        // dialing it, so wait for them.
         tokio::time::sleep(DIAL_WAIT_MIN.max(3 * config.heartbeat_interval)).await;
         if let Some(peer) = gate.early_caller() {
             return Err(already_bootstrapped(config, me, peer));
         }
     }
-    info!(%identity, members = bootstrap.entries.len(), "founding a cluster");
+    info!(%identity, members = bootstrap.entries.len(), "bootstrapping a cluster");
     let created = blank.create_keyspace(identity, bootstrap.promise, bootstrap.entries, DataFileCacheSizes::default());
     Ok(created.map_err(FatalError::from)?)
 }
 
-/// Returns if this member bootstrapped alone while the peers of its former cluster were down, and at least two of them, a possible quorum,
-/// are back. A recovered member has removed its peers, and is not affected.
+/// Completes if this member bootstrapped alone while its former peers were down, and at least two of them (a possible quorum)
+/// have returned. A recovered member has removed its peers and is not affected.
 pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, rejected: &RejectedPeers) {
     while config.initial_cluster.len() == 1 && !config.found_anew {
         if rejected.other_history_count() >= 2
@@ -67,15 +68,15 @@ pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, r
     std::future::pending().await
 }
 
-/// A member that finds its folder empty may have lost it, and with it the memory of its votes. If another member has seen it run,
-/// it must not run again under the same id (etcd: "member … has already been bootstrapped").
+/// Fails if a peer has seen this member run. An empty data directory may mean that the member lost its data, including its votes,
+/// so it must not reuse its id (etcd: "member … has already been bootstrapped").
 ///
-/// It asks until a quorum, itself included, has answered: with the others out of reach it might be let in by those that were, like
-/// itself, never heard of. (A new cluster needs a quorum anyway.)
+/// Retries until a quorum, including this member, has responded. Otherwise, with the other members unreachable, it could be
+/// accepted by peers that are equally new. (A new cluster needs a quorum anyway.)
 ///
-/// A member that is back with its data, and has no quorum to ask, is waited for: to found the cluster anew beside it would leave two
-/// histories of one cluster. Only an operator may give its data up, and only if that member can tell the two histories apart: one that does not
-/// know yet on which disk this member was made would take the new log for the continuation of its own.
+/// Also waits while a peer has data but no quorum, because re-bootstrapping would fork the cluster's history. Only an operator
+/// may abandon that data, and only if the peer can distinguish the two histories. A peer that never learned this member's data
+/// directory id would mistake the new log for a continuation of the old one.
 async fn refuse_if_known(config: &Config, me: Identity, client: &HttpClient) -> Result<(), StartError> {
     let mut silent: Vec<_> = config.initial_cluster.iter().filter(|member| member.name != config.name).collect();
     let enough = config.initial_cluster.len() / 2;
@@ -95,14 +96,14 @@ async fn refuse_if_known(config: &Config, me: Identity, client: &HttpClient) -> 
         for (member, question) in questions {
             match question.await.unwrap_or(PeerAnswer::Nothing) {
                 PeerAnswer::Unknown => {
-                    // It may have started after this member's first check.
+                    // The peer may have started after the initial version check.
                     check_peers(client, &member.peer_urls).await?;
                     answered += 1;
                 }
                 PeerAnswer::Added { peer, id, ran: true } => return Err(already_bootstrapped(config, id, &peer)),
                 PeerAnswer::Added { peer, .. } => {
                     return Err(StartError::Joining(format!(
-                        "it is \"new\", but {peer} is of a cluster that runs already, to which this member was added: start it with \
+                        "the value is \"new\", but this member was added to the running cluster at {peer}; start it with \
                          --initial-cluster-state=existing"
                     )));
                 }
@@ -126,7 +127,8 @@ async fn refuse_if_known(config: &Config, me: Identity, client: &HttpClient) -> 
         if answered >= enough && !starting && (config.found_anew || with_data.is_empty()) {
             if !with_data.is_empty() {
                 warn!(
-                    "--found-anew: bootstrapping an EMPTY cluster without the data of {}; remove the flag now",
+                    "--found-anew: bootstrapping an EMPTY cluster with a new history, without the data of {}; remove the \
+                     flag now",
                     with_data.join(", ")
                 );
             }
@@ -138,12 +140,12 @@ async fn refuse_if_known(config: &Config, me: Identity, client: &HttpClient) -> 
             tell(&waiting, &with_data);
             told = now;
         }
-        // One that is starting knows in a moment whether it has data.
+        // A starting peer will soon know whether it has data, so retry sooner.
         tokio::time::sleep(if starting { PAUSE / 10 } else { PAUSE }).await;
     }
 }
 
-/// A member that lost its disk does not vote under its old id (DESIGN 11).
+/// A member that lost its disk must not vote under its old id (DESIGN 11).
 pub(crate) fn already_bootstrapped(config: &Config, me: NodeId, peer: &Url) -> StartError {
     let urls: Vec<&str> = config.initial_advertise_peer_urls.iter().map(Url::as_str).collect();
     StartError::AlreadyBootstrapped {
@@ -159,47 +161,47 @@ fn tell(waiting: &[&str], with_data: &[&str]) {
     if with_data.is_empty() {
         info!(
             waiting_for = waiting.join(", "),
-            "founding a cluster takes a quorum: asking the others whether they know this member"
+            "bootstrapping requires a quorum; checking whether the peers already know this member"
         );
         return;
     }
     let names = with_data.join(", ");
     warn!(
         waiting_for = names,
-        "this member's folder is empty, but {names} came back with data of this cluster, and without a quorum: the cluster is not founded anew \
-         beside that history. This goes on by itself once more members are back with their data. If their disks are lost, let the one of {names} that has most \
-         go on alone with `quorate recover`; or, to give that data up, start the members with empty folders with --found-anew"
+        "this member's data directory is empty, but {names} returned with data from this cluster and without a quorum; \
+         refusing to re-bootstrap, which would fork the cluster's history. Startup continues automatically once more members \
+         return with their data. If their disks are lost, run `quorate recover` on the most up-to-date of {names}; or, to \
+         abandon that data, start the empty members with --found-anew"
     );
 }
 
-/// A peer's answer to whether it knows this member.
+/// The result of querying whether a peer knows this member.
 #[derive(PartialEq, Eq, Debug)]
 enum PeerAnswer {
-    /// It has seen it run.
+    /// The peer has seen this member run.
     Known(Url),
-    /// It has not.
+    /// The peer has never seen this member run.
     Unknown,
-    /// It is of a cluster that runs already, to which this one was added under another id.
+    /// This member was added to the peer's running cluster under a different id.
     Added {
-        /// Who says so.
         peer: Url,
-        /// The id that this member has there.
+        /// This member's id in that cluster.
         id: NodeId,
-        /// Whether it ran there before.
+        /// Whether this member has already run under that id.
         ran: bool,
     },
-    /// It has data, and cannot say before it has a quorum.
+    /// The peer has data but needs a quorum to give a definitive response.
     HasData {
-        /// It knows on which disk this member was made before.
+        /// Whether the peer knows this member's previous data directory id.
         knows_me: bool,
     },
-    /// It does not know yet whether it has data.
+    /// The peer does not know yet whether it has data.
     Starting,
-    /// It does not answer, or cannot say.
+    /// No usable response.
     Nothing,
 }
 
-/// Asks one member, at whichever of its URLs answers.
+/// Queries one peer, trying each of its URLs.
 async fn ask(client: &HttpClient, urls: &[Url], me: Identity, own: &[Url]) -> PeerAnswer {
     let mut word = PeerAnswer::Nothing;
     for url in urls {
@@ -213,11 +215,12 @@ async fn ask(client: &HttpClient, urls: &[Url], me: Identity, own: &[Url]) -> Pe
     word
 }
 
-/// A member has seen `me` run if it has met it, or lists it with client URLs, which a member announces once it serves.
+/// Interprets a `/members` response. The peer has seen `me` run if it knows its data directory id or lists its client URLs, which
+/// a member publishes once it is serving.
 fn understand(url: &Url, headers: &HeaderMap, body: &[u8], me: Identity, own: &[Url]) -> PeerAnswer {
     let met = known_members::said(headers).is_some_and(|births| births.get(me.member()).is_some());
     let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
-    // The data of another cluster, at an address that was given by mistake, is nothing to wait for.
+    // Do not wait for another cluster's data at a misconfigured address.
     if headers.contains_key(HAS_DATA) && cluster == Some(format!("{:x}", me.cluster()).as_str()) {
         return PeerAnswer::HasData { knows_me: met };
     }

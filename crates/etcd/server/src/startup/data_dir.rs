@@ -18,7 +18,7 @@ pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), Sta
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     import::resume(&data_dir)?;
     match inspect_data_dir(&data_dir)? {
-        Contents::GoEtcd => busy(format!("taking over the data in {}", data_dir.display()), || {
+        Contents::GoEtcd => busy(format!("importing the etcd data in {}", data_dir.display()), || {
             import::take_over(&config.data_dir, config.wal_dir.as_deref())
         })?,
         Contents::Legacy | Contents::Migrating => {
@@ -29,7 +29,7 @@ pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), Sta
         Contents::Empty | Contents::Current => {}
     }
     if config.test_disk.is_some() {
-        warn!("the disk forgets what was not synced when this process ends: for tests only");
+        warn!("using a test disk: unsynced data is discarded when this process exits");
     }
     let new_disk = config.test_disk.unwrap_or(Disk::private);
     let layout = Layout::current(&data_dir);
@@ -38,9 +38,9 @@ pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), Sta
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
     let directories = Folders { data: disk.clone(), log };
     let opened = busy(reading, || open_keyspace(directories, LogOptions::default(), DataFileCacheSizes::default()))?;
-    // The result of an unfinished conversion is outdated from now on.
+    // Any output of an unfinished conversion is now stale.
     clear_staging(&data_dir)?;
-    // Only now are they known to be a member's.
+    // Restrict permissions only now that the directories are known to belong to a member.
     for directory in [&data_dir, layout.root()].into_iter().chain(config.wal_dir.as_deref()) {
         if let Err(exposed) = keep_private(directory) {
             warn!("{exposed}");

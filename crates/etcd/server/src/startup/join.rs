@@ -1,6 +1,7 @@
-//! A member's first start in a cluster that runs already.
+//! Joins an existing cluster at a member's first start.
 //!
-//! It was added before ([`crate::cluster::membership`]), and asks the others for its id. Its log begins empty: the leader sends all of it, or a snapshot.
+//! The member must already have been added ([`crate::cluster::membership`]), and fetches its id from a peer. Its log starts
+//! empty; the leader sends the whole log or a snapshot.
 
 use super::bootstrap::already_bootstrapped;
 use crate::config::Config;
@@ -20,13 +21,13 @@ use storage::Identity;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-/// How long a member may take to say who is in the cluster.
+/// Timeout for one member list request.
 const ASKING: Duration = Duration::from_secs(10);
-/// For so long those that are silent are asked again.
+/// Total time for which unresponsive peers are retried.
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Makes a member in an empty folder, and says who the others are.
+/// Initializes a member in an empty data directory and returns it with the membership.
 pub(crate) async fn join(
     blank: BlankFolder,
     config: &Config,
@@ -60,7 +61,7 @@ async fn ask(config: &Config, client: &HttpClient) -> Result<ClusterInfo, StartE
     let others: Vec<&Url> = others.collect();
     if others.is_empty() {
         return Err(StartError::Joining(
-            "--initial-cluster names no other member; add the members of the cluster, as `quorate member add` prints them"
+            "--initial-cluster lists no other member; use the value printed by `quorate member add`"
                 .to_owned(),
         ));
     }
@@ -72,10 +73,10 @@ async fn ask(config: &Config, client: &HttpClient) -> Result<ClusterInfo, StartE
                 Ok((head, body)) => {
                     let cluster = head.headers().get(CLUSTER_ID).and_then(|id| id.to_str().ok()).and_then(parse_id);
                     let members = json::from_slice::<Vec<Member>>("members", &body).unwrap_or_default();
-                    // Who was only founded does not know yet who was there before.
+                    // A peer that has only just bootstrapped does not know yet which members ran before.
                     let serves = members.iter().any(|member| !member.client_urls.is_empty());
                     let (Some(NodeId(cluster)), true) = (cluster, serves) else {
-                        silent.push(format!("{url}: it knows no member that has started"));
+                        silent.push(format!("{url}: lists no started member"));
                         continue;
                     };
                     let me = find(config, &members, url)?;
@@ -91,14 +92,14 @@ async fn ask(config: &Config, client: &HttpClient) -> Result<ClusterInfo, StartE
             }
         }
         if Instant::now() >= until {
-            let why = format!("no member of --initial-cluster says who is in the cluster ({})", silent.join("; "));
+            let why = format!("cannot fetch the member list from any member in --initial-cluster ({})", silent.join("; "));
             return Err(StartError::Joining(why));
         }
         sleep(PAUSE).await;
     }
 }
 
-/// This member among those of the cluster: the one with its peer URLs.
+/// Finds this member's id in `members` by its peer URLs.
 fn find(config: &Config, members: &[Member], asked: &Url) -> Result<NodeId, StartError> {
     let own = &config.initial_advertise_peer_urls;
     let listed = |member: &&Member| {
@@ -111,8 +112,8 @@ fn find(config: &Config, members: &[Member], asked: &Url) -> Result<NodeId, Star
     let urls = own.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
     let known = members.iter().map(|member| member.peer_urls.join(",")).collect::<Vec<_>>().join(", ");
     Err(StartError::Joining(format!(
-        "the cluster at {asked} has no member with the peer URL {urls} (it has {known}); first add it there: `quorate member add {} \
-         --peer-urls={urls}`",
+        "the cluster at {asked} has no member with the peer URL {urls} (it has {known}); add this member first: `quorate \
+         member add {} --peer-urls={urls}`",
         config.name
     )))
 }

@@ -1,7 +1,7 @@
-//! Keeps a recovery flag that was left in the configuration from splitting the cluster.
+//! Prevents a recovery flag left in the configuration from splitting the cluster.
 //!
-//! `--force-new-cluster` acts only at the first of consecutive starts that have it, and only if no quorum is running. A file in the data
-//! directory records that the previous start had it. An ignored flag does not stop the member, which may be needed for the quorum.
+//! `--force-new-cluster` takes effect only if the previous start did not have it and no quorum is running. A marker file in the
+//! data directory records the flag. An ignored flag does not stop the member, which may be needed for the quorum.
 
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
@@ -37,7 +37,7 @@ pub(crate) async fn apply(
         );
     };
     if was_seen(disk).map_err(fault(disk))? {
-        ignore("the previous start had it, too");
+        ignore("it was also set at the previous start");
         return Ok(());
     }
     let summary = match recover::look(store) {
@@ -48,14 +48,15 @@ pub(crate) async fn apply(
     let get =
         async |url: &Url, path: &str, timeout| client.get(url, path, timeout).await.ok().map(|(head, body)| head.map(|()| body));
     if summary.is_alone() {
-        info!("--force-new-cluster: this is the only member already");
+        info!("--force-new-cluster: this is already the only member");
     } else if let Some(running) = running_quorum(&summary, get).await {
         ignore(&format!("the cluster still has a quorum (running: {running})"));
     } else {
         recover::write(&summary, store, disk)?;
         warn!(
             removed = recover::describe(&summary.others),
-            "--force-new-cluster: this member is now the only one of its cluster, with all entries of its log. Remove the flag"
+            "--force-new-cluster: this member is now the cluster's only member and has kept all of its log entries. Remove \
+             the flag"
         );
     }
     Ok(())
@@ -76,8 +77,8 @@ pub(crate) fn record(config: &Config, disk: &Disk) -> Result<(), Fault> {
     update().map_err(fault(disk))
 }
 
-/// Before a migration: earlier releases kept no record. But a start with the flag began with this member as the only voter, which their
-/// journal shows.
+/// Records the flag before a migration. Earlier releases wrote no marker, but their journal shows whether the last start began
+/// with this member as the only voter, as a start with the flag does.
 pub(crate) fn record_legacy(config: &Config, disk: &Disk) -> Result<(), Fault> {
     if !config.force_new_cluster {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Keeps a member out of a cluster that is newer than supported.
+//! Prevents a member from joining a cluster whose version is newer than supported.
 
 use crate::config::Config;
 use crate::error::StartError;
@@ -20,7 +20,8 @@ pub fn check_versions(config: &Config) -> Result<(), StartError> {
     checked
 }
 
-/// Before a bootstrap, a join or an import writes anything: checks Go etcd's data, and the reachable peers of `--initial-cluster`.
+/// Checks the versions of any Go etcd data and of the reachable `--initial-cluster` peers, before a bootstrap, join or import
+/// writes anything.
 pub(crate) async fn check_first_start(config: &Config, client: &HttpClient) -> Result<(), StartError> {
     match inspect_data_dir(&config.data_dir)? {
         Contents::Current | Contents::Legacy | Contents::Migrating => return Ok(()),

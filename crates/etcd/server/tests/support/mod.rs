@@ -1,7 +1,7 @@
-//! Clusters of members in this process, on free ports and in folders that go away.
+//! In-process test clusters that use free ports and temporary directories.
 
 #[path = "../../../../../tests/support/ports.rs"]
-#[allow(unreachable_pub, reason = "it is theirs as well")]
+#[allow(unreachable_pub, reason = "shared with other test crates")]
 mod ports;
 pub(crate) mod transports;
 
@@ -20,20 +20,18 @@ use std::time::Duration;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-/// A folder that goes away with this value.
+/// A temporary directory, removed on drop.
 #[derive(Debug)]
 pub(crate) struct Folder(PathBuf);
 
 impl Folder {
-    /// An empty folder.
     pub(crate) fn new() -> Folder {
         let unique = format!("quorate-server-{}-{}", std::process::id(), free_port());
         let path = std::env::temp_dir().join(unique);
-        std::fs::create_dir_all(&path).expect("a temporary folder");
+        std::fs::create_dir_all(&path).expect("create temp dir");
         Folder(path)
     }
 
-    /// Where it is.
     pub(crate) fn path(&self) -> &Path {
         &self.0
     }
@@ -45,17 +43,16 @@ impl Drop for Folder {
     }
 }
 
-/// A port that nobody uses.
 pub(crate) fn free_port() -> u16 {
     ports::free_ports(1)[0]
 }
 
-/// The URL of a port of this machine.
+/// Returns the loopback URL for `port`.
 pub(crate) fn local(port: u16) -> Url {
-    Url::parse(&format!("http://127.0.0.1:{port}")).expect("a URL")
+    Url::parse(&format!("http://127.0.0.1:{port}")).expect("valid URL")
 }
 
-/// Members of one cluster, some of them running.
+/// A test cluster whose members can be started and stopped individually.
 pub(crate) struct Cluster {
     _folder: Folder,
     pub(crate) configs: Vec<Config>,
@@ -63,21 +60,21 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// A cluster of `count` members, all running, with `adjust`ed settings.
+    /// Starts `count` members, applying `adjust` to each configuration, and waits until they are ready.
     pub(crate) async fn start(count: usize, adjust: impl Fn(&mut Config)) -> Cluster {
         let mut cluster = Cluster::planned(count, adjust);
-        // Together: founding a cluster takes a quorum.
+        // Start concurrently, because bootstrap needs a quorum.
         let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(Server::start(config.clone()))).collect();
         for (index, member) in starting.into_iter().enumerate() {
-            cluster.members[index] = Some(member.await.expect("no panic").expect("a member starts"));
+            cluster.members[index] = Some(member.await.expect("join start task").expect("start member"));
         }
         for member in cluster.members.iter_mut().flatten() {
-            assert!(member.ready().await, "a member ended before it was ready");
+            assert!(member.ready().await, "member exited before it was ready");
         }
         cluster
     }
 
-    /// A cluster of which nobody runs yet.
+    /// Configures a cluster without starting any member.
     pub(crate) fn planned(count: usize, adjust: impl Fn(&mut Config)) -> Cluster {
         let folder = Folder::new();
         let peers: Vec<u16> = (0..count).map(|_| free_port()).collect();
@@ -92,8 +89,8 @@ impl Cluster {
             config.listen_client_urls = vec![local(free_port())];
             config.advertise_client_urls = config.listen_client_urls.clone();
             config.initial_cluster = specs.clone();
-            // On any machine: no client shares a thread with the replica.
-            config.threads = 4.try_into().expect("it is not 0");
+            // A fixed count keeps clients off the replica's thread, regardless of the number of CPUs.
+            config.threads = 4.try_into().expect("nonzero");
             adjust(&mut config);
             config
         });
@@ -102,42 +99,41 @@ impl Cluster {
 
     /// Starts a member.
     pub(crate) async fn run(&mut self, index: usize) {
-        let member = Server::start(self.configs[index].clone()).await.expect("a member starts");
+        let member = Server::start(self.configs[index].clone()).await.expect("start member");
         self.members[index] = Some(member);
     }
 
-    /// Ends a member as `kill -9` does.
+    /// Stops a member abruptly, like `kill -9`.
     pub(crate) async fn kill(&mut self, index: usize) {
-        self.members[index].take().expect("it runs").kill().await;
+        self.members[index].take().expect("member is running").kill().await;
     }
 
-    /// Ends a member as SIGTERM does.
+    /// Stops a member gracefully, like SIGTERM.
     pub(crate) async fn stop(&mut self, index: usize) {
-        self.members[index].take().expect("it runs").stop().await.expect("it stops in peace");
+        self.members[index].take().expect("member is running").stop().await.expect("clean shutdown");
     }
 
-    /// The authority of a member's client port.
+    /// Returns a member's client address as `host:port`.
     pub(crate) fn address(&self, index: usize) -> &str {
         self.configs[index].listen_client_urls[0].as_str().trim_start_matches("http://")
     }
 
-    /// A client of one member.
     pub(crate) fn client(&self, index: usize) -> Client {
-        let channel = Endpoint::from_shared(format!("http://{}", self.address(index))).expect("an endpoint").connect_lazy();
+        let channel = Endpoint::from_shared(format!("http://{}", self.address(index))).expect("valid endpoint").connect_lazy();
         Client { channel }
     }
 
-    /// What plain HTTP on a member's client port answers.
+    /// Sends an HTTP GET to a member's client port and returns the status code and body.
     pub(crate) async fn http(&self, index: usize, path: &str) -> (u16, String) {
         let client: HttpClient<_, Empty<Bytes>> = HttpClient::builder(TokioExecutor::new()).build_http();
-        let url = format!("http://{}{path}", self.address(index)).parse().expect("a URL");
-        let answer = client.get(url).await.expect("an answer");
+        let url = format!("http://{}{path}", self.address(index)).parse().expect("valid URL");
+        let answer = client.get(url).await.expect("HTTP request");
         let status = answer.status().as_u16();
-        let body = answer.into_body().collect().await.expect("a body").to_bytes();
-        (status, String::from_utf8(body.to_vec()).expect("text"))
+        let body = answer.into_body().collect().await.expect("read body").to_bytes();
+        (status, String::from_utf8(body.to_vec()).expect("valid UTF-8"))
     }
 
-    /// Which member leads, once those that run agree.
+    /// Waits until all running members agree on a leader, and returns its index.
     pub(crate) async fn leader(&self) -> usize {
         loop {
             let mut leaders = Vec::new();
@@ -154,7 +150,7 @@ impl Cluster {
     }
 }
 
-/// A client of one member.
+/// A gRPC client connected to a single member.
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) channel: Channel,
@@ -171,11 +167,11 @@ impl Client {
         Ok(KvClient::new(self.channel.clone()).range(request).await?.into_inner())
     }
 
-    /// The value of a key that there must be.
+    /// Returns the value of `key`. Panics if the key does not exist.
     pub(crate) async fn value(&self, key: &str) -> String {
-        let answer = self.get(key).await.expect("an answer");
-        let value = answer.kvs.first().unwrap_or_else(|| panic!("there is no {key}")).value.clone();
-        String::from_utf8(value.to_vec()).expect("text")
+        let answer = self.get(key).await.expect("range request");
+        let value = answer.kvs.first().unwrap_or_else(|| panic!("key {key} not found")).value.clone();
+        String::from_utf8(value.to_vec()).expect("valid UTF-8")
     }
 
     pub(crate) async fn status(&self) -> Result<StatusResponse, Status> {

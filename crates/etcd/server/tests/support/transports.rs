@@ -26,7 +26,7 @@ pub(crate) enum Transport {
     GrpcHttp1,
 }
 
-/// The transports that carry calls.
+/// The transports on which RPCs are served.
 pub(crate) const TRANSPORTS: [Transport; 5] =
     [Transport::Grpc, Transport::GrpcGzip, Transport::JsonHttp1, Transport::JsonHttp2, Transport::WebSocket];
 

@@ -80,13 +80,13 @@ fn a_token_ends() {
 #[test]
 fn a_key_that_does_not_fit_is_named() {
     let complaint = |method: &str, public: Option<&[u8]>, private: Option<&[u8]>| keys(method, public, private).unwrap_err();
-    assert!(complaint("ES512", None, Some(EC)).contains("\"ES512\" is no sign-method"));
-    assert_eq!(complaint("RS256", None, None), "jwt needs priv-key or pub-key=FILE");
-    assert_eq!(complaint("HS256", Some(RSA_PUBLIC), None), "jwt needs priv-key=FILE");
-    assert!(complaint("ES256", None, Some(RSA)).contains("the file of priv-key holds no key for ES256"));
-    assert!(complaint("RS256", Some(include_bytes!("keys/ec.pub")), None).contains("the file of pub-key holds no key for RS256"));
+    assert!(complaint("ES512", None, Some(EC)).contains("unsupported sign-method \"ES512\""));
+    assert_eq!(complaint("RS256", None, None), "jwt requires priv-key or pub-key=FILE");
+    assert_eq!(complaint("HS256", Some(RSA_PUBLIC), None), "jwt requires priv-key=FILE");
+    assert!(complaint("ES256", None, Some(RSA)).contains("the priv-key file contains no PEM key for ES256"));
+    assert!(complaint("RS256", Some(include_bytes!("keys/ec.pub")), None).contains("the pub-key file contains no PEM key for RS256"));
     assert!(complaint("ES256", Some(b"-----BEGIN PUBLIC KEY-----\nMAA=\n-----END PUBLIC KEY-----"), None).contains("pub-key"));
-    assert_eq!(complaint("ES256", Some(&other_point()), Some(EC)), "pub-key and priv-key do not belong together");
+    assert_eq!(complaint("ES256", Some(&other_point()), Some(EC)), "pub-key does not match priv-key");
 }
 
 /// A certificate with an unrelated P-256 key.

@@ -3,17 +3,17 @@
 use super::ConfigFault;
 use crate::command::error::rule;
 
-/// Every gate of 3.6, and why it does nothing here; `None`: it does.
+/// The feature gates of etcd 3.6, each with the reason why it is ignored, or `None` if it is supported.
 const GATES: [(&str, Option<&str>); 9] = [
     ("InitialCorruptCheck", None),
     ("CompactHashCheck", None),
-    ("StopGRPCServiceOnDefrag", Some("there is nothing to defragment")),
-    ("TxnModeWriteWithSharedBuffer", Some("it tunes bbolt, and there is no bbolt here")),
-    ("LeaseCheckpoint", Some("how long leases have left is noted in any case, once all members are Quorate's")),
-    ("LeaseCheckpointPersist", Some("how long leases have left is noted in any case, once all members are Quorate's")),
-    ("SetMemberLocalAddr", Some("connections to members come from the address that the system chooses")),
-    ("AllAlpha", Some("gates are named one by one here")),
-    ("AllBeta", Some("gates are named one by one here")),
+    ("StopGRPCServiceOnDefrag", Some("Quorate does not need defragmentation")),
+    ("TxnModeWriteWithSharedBuffer", Some("Quorate does not use bbolt")),
+    ("LeaseCheckpoint", Some("lease checkpointing is always enabled once all members run Quorate")),
+    ("LeaseCheckpointPersist", Some("lease checkpointing is always enabled once all members run Quorate")),
+    ("SetMemberLocalAddr", Some("the operating system chooses the source address of peer connections")),
+    ("AllAlpha", Some("gates must be set individually")),
+    ("AllBeta", Some("gates must be set individually")),
 ];
 
 /// The checks that feature gates switched on or off.
@@ -23,25 +23,25 @@ pub(super) struct FeatureGates {
 }
 
 impl FeatureGates {
-    /// Reads `name=true` and `name=false`; whatever does nothing is said in `warnings`.
+    /// Parses `name=true` and `name=false` items. Adds a warning for each gate that has no effect.
     pub(super) fn read(words: &[String], warnings: &mut Vec<String>) -> Result<FeatureGates, ConfigFault> {
         let mut gates = FeatureGates::default();
         for word in words {
             let (name, value) = word.split_once('=').unwrap_or((word, ""));
             let Ok(on) = value.trim().to_lowercase().parse::<bool>() else {
                 return rule(format!(
-                    "--feature-gates: {word} must be a gate and whether it is open, such as InitialCorruptCheck=true"
+                    "--feature-gates: invalid item {word}: expected name=true or name=false, such as InitialCorruptCheck=true"
                 ));
             };
             let Some((name, why)) = GATES.iter().find(|(known, _)| *known == name.trim()) else {
                 let known: Vec<&str> = GATES.iter().map(|(name, _)| *name).collect();
-                return rule(format!("--feature-gates: there is no gate {name}; etcd 3.6 has {}", known.join(", ")));
+                return rule(format!("--feature-gates: unknown gate {name}; etcd 3.6 has {}", known.join(", ")));
             };
             match (*name, why) {
                 ("InitialCorruptCheck", _) => gates.initial_corrupt_check = Some(on),
                 ("CompactHashCheck", _) if !on => {
                     warnings.push(
-                        "--feature-gates: CompactHashCheck=false has no effect: hashes of compactions are always compared"
+                        "--feature-gates: CompactHashCheck=false has no effect: compaction hashes are always compared"
                             .to_owned(),
                     );
                 }

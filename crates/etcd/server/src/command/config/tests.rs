@@ -60,10 +60,10 @@ fn broken_rules_are_refused_with_key_value_and_what_would_be_right() {
             "--advertise-client-urls is required when --listen-client-urls is set explicitly",
         ),
         ("--listen-peer-urls http://example.com:1".to_owned(), "expected IP in URL for binding (http://example.com:1)"),
-        ("--cert-file c.pem".to_owned(), "--cert-file was given without --key-file"),
-        ("--peer-key-file k.pem".to_owned(), "--peer-key-file was given without --peer-cert-file"),
-        ("--client-crl-file r.pem".to_owned(), "--client-crl-file has no effect while nobody is asked for a certificate"),
-        ("--auto-tls --client-cert-auth".to_owned(), "does not go with --client-cert-auth"),
+        ("--cert-file c.pem".to_owned(), "--cert-file requires --key-file"),
+        ("--peer-key-file k.pem".to_owned(), "--peer-key-file requires --peer-cert-file"),
+        ("--client-crl-file r.pem".to_owned(), "--client-crl-file has no effect without client certificate authentication"),
+        ("--auto-tls --client-cert-auth".to_owned(), "cannot be combined with --client-cert-auth"),
         ("--peer-auto-tls --self-signed-cert-validity 0".to_owned(), "must be >0"),
         ("--tls-min-version TLS1.1".to_owned(), "must be one of: TLS1.2, TLS1.3"),
         ("--advertise-client-urls http://:1".to_owned(), "unexpected empty host (http://:1)"),
@@ -83,8 +83,8 @@ fn broken_rules_are_refused_with_key_value_and_what_would_be_right() {
 
 #[test]
 fn a_member_with_data_has_long_agreed_on_the_cluster() {
-    let folder = tempfile::tempdir().expect("the temporary folder can be written");
-    std::fs::write(folder.path().join("quorate"), "").expect("the temporary folder can be written");
+    let folder = tempfile::tempdir().expect("create temp dir");
+    std::fs::write(folder.path().join("quorate"), "").expect("write marker");
     let config = built(&format!("--name a --data-dir {} --initial-cluster b=http://localhost:2381", folder.path().display()));
     assert_eq!(config.name, "a");
 }
@@ -115,7 +115,7 @@ fn history_is_kept_for_hours_for_a_span_or_for_revisions() {
     ] {
         assert_eq!(built(line).auto_compaction, kept, "{line}");
     }
-    assert!(refused("--auto-compaction-retention=soon").contains("number of hours or a span"));
+    assert!(refused("--auto-compaction-retention=soon").contains("number of hours or a duration"));
     assert!(refused("--auto-compaction-mode=revision --auto-compaction-retention=1h").contains("number of revisions"));
 }
 
@@ -126,14 +126,14 @@ fn there_is_no_quota_unless_one_is_given() {
     assert_eq!(built("--quota-backend-bytes=8589934592").quota_backend_bytes, Some(8_589_934_592));
 }
 
-/// etcd 3.6's own sample file is such a one, too.
+/// etcd 3.6's sample configuration file also sets these options without enabling TLS.
 #[test]
 fn what_is_for_tls_alone_does_no_harm_without_it() {
     let config = built(
         "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256 --tls-min-version=TLS1.2",
     );
     assert!(config.client_tls.own.is_none() && config.peer_tls.own.is_none());
-    // Of these we have none.
+    // This cipher suite is not supported.
     built("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA");
     assert!(refused("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA --peer-auto-tls").contains("names only ciphers that are weak"));
 }

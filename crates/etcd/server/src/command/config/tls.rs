@@ -55,12 +55,12 @@ const PEERS: TlsFlagNames = TlsFlagNames {
 pub(super) struct TlsConfig {
     pub(super) clients: Settings,
     pub(super) peers: Settings,
-    /// How long certificates of its own making are good, if it is to make any.
+    /// Validity period of the generated self-signed certificate, if auto TLS is enabled.
     pub(super) client_auto: Option<Duration>,
     pub(super) peer_auto: Option<Duration>,
 }
 
-/// Reads all of it.
+/// Reads and validates the TLS flags.
 pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<TlsConfig, ConfigFault> {
     let protocol = ProtocolSettings::new(
         given.text("tls-min-version"),
@@ -104,27 +104,27 @@ fn side(
     let guards = guards.into_iter().chain([(hosts, !given.words(hosts).is_empty())]);
     if let Some((guard, _)) = guards.into_iter().find(|(_, given)| *given && !settings.asks_clients()) {
         return rule(format!(
-            "--{guard} has no effect while nobody is asked for a certificate: give --{require} and --{authorities}, too"
+            "--{guard} has no effect without client certificate authentication; also set --{require} and --{authorities}"
         ));
     }
     for url in flags.listen.iter().flat_map(|flag| given.urls(flag)).filter(|url| !url.is_secure()) {
         if settings.own.is_some() {
-            warnings.push(format!("scheme is HTTP while key and cert files are present; {url} is served in the clear"));
+            warnings.push(format!("scheme is HTTP while key and cert files are present; {url} is served without TLS"));
         }
         if settings.require_client_certificate {
-            warnings.push(format!("scheme is HTTP while --{require} is enabled; {url} is open to all, without a certificate"));
+            warnings.push(format!("scheme is HTTP while --{require} is enabled; {url} accepts connections without a certificate"));
         }
     }
     if !given.bool(auto) {
         return Ok((settings, None));
     }
     if settings.own.is_some() {
-        warnings.push(format!("--{auto} has no effect, because --{certificate} was given"));
+        warnings.push(format!("--{auto} has no effect, because --{certificate} is set"));
         return Ok((settings, None));
     }
     if settings.asks_clients() {
         return rule(format!(
-            "--{auto} makes a certificate that no authority has signed, and does not go with --{require} and --{authorities}: give \
+            "--{auto} generates a self-signed certificate and cannot be combined with --{require} or --{authorities}; use \
              --{certificate} and --{key} instead"
         ));
     }
@@ -143,8 +143,8 @@ fn pair(given: &FlagValues, certificate: &'static str, key: &'static str) -> Res
     match (path(given, certificate), path(given, key)) {
         (Some(certificate), Some(key)) => Ok(Some(CertificateAndKeyPaths { certificate, key })),
         (None, None) => Ok(None),
-        (Some(_), None) => rule(format!("--{certificate} was given without --{key}; a certificate is of no use without its key")),
-        (None, Some(_)) => rule(format!("--{key} was given without --{certificate}; a key is of no use without its certificate")),
+        (Some(_), None) => rule(format!("--{certificate} requires --{key}")),
+        (None, Some(_)) => rule(format!("--{key} requires --{certificate}")),
     }
 }
 

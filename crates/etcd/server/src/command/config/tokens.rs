@@ -6,7 +6,7 @@ use crate::command::sources::FlagValues;
 use crate::command::value::{FlagKind, ParsedFlagValue};
 use std::time::Duration;
 
-/// What etcd takes for a cost that is none.
+/// The cost that etcd falls back to if `--bcrypt-cost` is out of range.
 const COST: u32 = 10;
 
 /// The token settings parsed from the flags.
@@ -29,7 +29,7 @@ pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<Tok
     };
     let cost = given.number("bcrypt-cost");
     let bcrypt_cost = u32::try_from(cost).ok().filter(|cost| (4..=31).contains(cost)).unwrap_or_else(|| {
-        warnings.push(format!("--bcrypt-cost={cost} is not from 4 to 31; it is taken for {COST}"));
+        warnings.push(format!("--bcrypt-cost={cost} is outside the range 4 to 31; using {COST}"));
         COST
     });
     Ok(TokenSettings { kind, ttl: Duration::from_secs(ttl), bcrypt_cost })

@@ -1,31 +1,31 @@
-//! Flags for a member's name, data folder and listen addresses.
+//! Flags for a member's name, data directory and listen addresses.
 
 use super::{Flag, flag};
 use crate::command::value::FlagKind;
 
 pub(super) const FLAGS: &[Flag] = &[
-    flag("name", FlagKind::Text, "default", "What this member is called."),
-    flag("data-dir", FlagKind::Text, "", "Where it keeps its data; ${name}.etcd if not given."),
-    flag("wal-dir", FlagKind::Text, "", "Where it keeps its log, if apart from its data."),
-    flag("snapshot-count", FlagKind::Number(u64::MAX), "100000", "The log is cut after so many applied entries, if not earlier."),
-    flag("heartbeat-interval", FlagKind::Number(u32::MAX as u64), "100", "Milliseconds between a leader's heartbeats."),
+    flag("name", FlagKind::Text, "default", "Human-readable name of this member."),
+    flag("data-dir", FlagKind::Text, "", "Path to the data directory. Defaults to ${name}.etcd."),
+    flag("wal-dir", FlagKind::Text, "", "Path to a dedicated WAL directory."),
+    flag("snapshot-count", FlagKind::Number(u64::MAX), "100000", "Maximum number of applied entries between Raft log compactions."),
+    flag("heartbeat-interval", FlagKind::Number(u32::MAX as u64), "100", "Leader heartbeat interval, in milliseconds."),
     flag(
         "election-timeout",
         FlagKind::Number(u32::MAX as u64),
         "1000",
-        "Milliseconds of silence after which an election begins.",
+        "Time without a heartbeat before an election starts, in milliseconds.",
     ),
-    flag("initial-election-tick-advance", FlagKind::Bool, "true", "Whether the first election comes early.")
-        .warned("there are no ticks here: a first election always comes after one to two election timeouts"),
-    flag("listen-peer-urls", FlagKind::Urls, "http://localhost:2380", "Where it listens for other members."),
-    flag("listen-client-urls", FlagKind::Urls, "http://localhost:2379", "Where it listens for clients."),
-    flag("listen-client-http-urls", FlagKind::Urls, "", "Where it listens for clients' HTTP, if apart from gRPC."),
-    flag("listen-metrics-urls", FlagKind::Urls, "", "Where it answers for metrics and health beside the client port."),
-    flag("max-snapshots", FlagKind::Number(u32::MAX as u64), "5", "How many snapshot files are kept.")
+    flag("initial-election-tick-advance", FlagKind::Bool, "true", "Fast-forward election ticks at startup for an earlier first election.")
+        .warned("Quorate has no ticks; the first election always starts after one to two election timeouts"),
+    flag("listen-peer-urls", FlagKind::Urls, "http://localhost:2380", "Comma-separated URLs to listen on for peer traffic."),
+    flag("listen-client-urls", FlagKind::Urls, "http://localhost:2379", "Comma-separated URLs to listen on for client traffic."),
+    flag("listen-client-http-urls", FlagKind::Urls, "", "Comma-separated URLs to listen on for HTTP client traffic, separately from gRPC."),
+    flag("listen-metrics-urls", FlagKind::Urls, "", "Additional URLs on which to serve /metrics and /health."),
+    flag("max-snapshots", FlagKind::Number(u32::MAX as u64), "5", "Maximum number of snapshot files to retain.")
         .gone_in_36()
-        .warned("there are no snapshot files: the keyspace is in one data file"),
-    flag("max-wals", FlagKind::Number(u32::MAX as u64), "5", "How many log files are kept.")
-        .warned("old log files are deleted when the data file has their entries and no follower needs them"),
-    flag("config-file", FlagKind::Text, "", "A YAML file; with it, flags and ETCD_* variables are ignored.").not_in_file(),
+        .warned("Quorate stores the keyspace in one data file and keeps no snapshot files"),
+    flag("max-wals", FlagKind::Number(u32::MAX as u64), "5", "Maximum number of WAL files to retain.")
+        .warned("WAL files are deleted once their entries are in the data file and no follower needs them"),
+    flag("config-file", FlagKind::Text, "", "Path to a YAML configuration file. If set, flags and ETCD_* variables are ignored.").not_in_file(),
     flag("version", FlagKind::Bool, "false", "Print the version and exit.").not_in_file(),
 ];

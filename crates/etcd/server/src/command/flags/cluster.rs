@@ -1,42 +1,42 @@
-//! Flags for bootstrapping a cluster: how members first find each other.
+//! Flags for cluster bootstrap and discovery.
 
 use super::{Flag, flag};
 use crate::command::value::FlagKind;
 
-const DISCOVERY: &str = "discovery is not built, so each member would start its own cluster";
-const DISCOVERY_PART: &str = "discovery is not built, and alone this flag does nothing in etcd either";
+const DISCOVERY: &str = "without discovery, each member would bootstrap its own cluster";
+const DISCOVERY_PART: &str = "this flag applies only to discovery, which Quorate does not implement";
 
 const fn part(name: &'static str, kind: FlagKind, default: &'static str) -> Flag {
-    flag(name, kind, default, "A detail of discovery.").new_in_36().not_in_file().warned(DISCOVERY_PART)
+    flag(name, kind, default, "Discovery client option.").new_in_36().not_in_file().warned(DISCOVERY_PART)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
-    flag("initial-advertise-peer-urls", FlagKind::Urls, "http://localhost:2380", "The addresses that other members are told."),
-    flag("advertise-client-urls", FlagKind::Urls, "http://localhost:2379", "The addresses that clients are told."),
-    flag("initial-cluster", FlagKind::Text, "default=http://localhost:2380", "The first members: name=URL, apart by commas."),
+    flag("initial-advertise-peer-urls", FlagKind::Urls, "http://localhost:2380", "Comma-separated peer URLs to advertise to other members."),
+    flag("advertise-client-urls", FlagKind::Urls, "http://localhost:2379", "Comma-separated URLs to advertise to clients."),
+    flag("initial-cluster", FlagKind::Text, "default=http://localhost:2380", "Initial members, as comma-separated name=URL pairs."),
     flag(
         "initial-cluster-state",
         FlagKind::OneOf(&["new", "existing"]),
         "new",
-        "Whether the cluster is to be founded or joined.",
+        "Whether to bootstrap a new cluster or join an existing one.",
     ),
-    flag("initial-cluster-token", FlagKind::Text, "etcd-cluster", "Part of the cluster's identity, so that two cannot mix."),
+    flag("initial-cluster-token", FlagKind::Text, "etcd-cluster", "Token from which the cluster ID is derived, to keep clusters distinct."),
     flag("found-anew", FlagKind::Bool, "false", "Bootstrap a new, EMPTY cluster even if a surviving member still has data.")
         .ours(),
-    flag("strict-reconfig-check", FlagKind::Bool, "true", "Refuse changes of membership that would lose the quorum."),
-    flag("pre-vote", FlagKind::Bool, "true", "Ask before standing for election."),
-    flag("discovery", FlagKind::Text, "", "The URL of a discovery service.").refused(DISCOVERY),
-    flag("discovery-fallback", FlagKind::OneOf(&["proxy", "exit"]), "proxy", "What to do when the discovered cluster is full.")
+    flag("strict-reconfig-check", FlagKind::Bool, "true", "Reject membership changes that would cause quorum loss."),
+    flag("pre-vote", FlagKind::Bool, "true", "Run Raft's pre-vote phase before starting an election."),
+    flag("discovery", FlagKind::Text, "", "URL of the discovery service.").refused(DISCOVERY),
+    flag("discovery-fallback", FlagKind::OneOf(&["proxy", "exit"]), "proxy", "Behavior when the discovered cluster is full.")
         .gone_in_36()
         .warned(DISCOVERY_PART),
-    flag("discovery-proxy", FlagKind::Text, "", "The HTTP proxy that leads to the discovery service.").warned(DISCOVERY_PART),
-    flag("discovery-srv", FlagKind::Text, "", "The DNS domain whose records name the members.").refused(DISCOVERY),
-    flag("discovery-srv-name", FlagKind::Text, "", "The service name that is asked for in DNS.").warned(DISCOVERY_PART),
-    flag("discovery-endpoints", FlagKind::Words, "", "The etcd cluster that serves discovery.")
+    flag("discovery-proxy", FlagKind::Text, "", "HTTP proxy for the discovery service.").warned(DISCOVERY_PART),
+    flag("discovery-srv", FlagKind::Text, "", "DNS domain whose SRV records list the members.").refused(DISCOVERY),
+    flag("discovery-srv-name", FlagKind::Text, "", "Service name suffix for DNS SRV discovery.").warned(DISCOVERY_PART),
+    flag("discovery-endpoints", FlagKind::Words, "", "Endpoints of the etcd cluster that provides discovery.")
         .new_in_36()
         .not_in_file()
         .refused(DISCOVERY),
-    flag("discovery-token", FlagKind::Text, "", "The name of the cluster to discover.")
+    flag("discovery-token", FlagKind::Text, "", "Token of the cluster to discover.")
         .new_in_36()
         .not_in_file()
         .refused(DISCOVERY),
@@ -51,13 +51,14 @@ pub(super) const FLAGS: &[Flag] = &[
     part("discovery-cacert", FlagKind::Text, ""),
     part("discovery-user", FlagKind::Text, ""),
     part("discovery-password", FlagKind::Text, ""),
-    flag("max-learners", FlagKind::Number(u32::MAX as u64), "1", "How many learners a cluster may have.")
+    flag("max-learners", FlagKind::Number(u32::MAX as u64), "1", "Maximum number of learners in the cluster.")
         .new_in_36()
-        .warned("a cluster has one learner at a time, as in etcd 3.5"),
+        .warned("the limit is always one learner, as in etcd 3.5"),
     flag(
         "force-new-cluster",
         FlagKind::Bool,
         "false",
-        "Remove all other members after quorum loss. Ignored if a quorum runs, or if the previous start had it.",
+        "Remove all other members after quorum loss. Ignored if a quorum is running or if the previous start also used this \
+         flag.",
     ),
 ];

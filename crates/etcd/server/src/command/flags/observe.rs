@@ -3,34 +3,34 @@
 use super::{Flag, flag};
 use crate::command::value::FlagKind;
 
-const TRACING: &str = "distributed tracing is not built";
+const TRACING: &str = "Quorate does not implement distributed tracing";
 
 const fn tracing(name: &'static str, kind: FlagKind, default: &'static str) -> Flag {
-    flag(name, kind, default, "A detail of distributed tracing.").warned(TRACING)
+    flag(name, kind, default, "Distributed tracing option.").warned(TRACING)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
-    flag("logger", FlagKind::OneOf(&["zap"]), "zap", "The form of the log: etcd's."),
+    flag("logger", FlagKind::OneOf(&["zap"]), "zap", "Logger whose output format to use. Only etcd's zap is available."),
     flag(
         "log-level",
         FlagKind::OneOf(&["debug", "info", "warn", "error", "dpanic", "panic", "fatal"]),
         "info",
-        "What is worth a line.",
+        "Minimum log level: debug, info, warn, error, dpanic, panic or fatal.",
     ),
-    flag("log-format", FlagKind::OneOf(&["json", "console"]), "json", "How a line looks.").new_in_36(),
-    flag("log-outputs", FlagKind::Words, "default", "Where lines go: default, stderr, stdout or paths of files."),
-    flag("enable-log-rotation", FlagKind::Bool, "false", "Begin a new log file when one is large.")
-        .warned("the log goes to one file, which may be moved aside by logrotate with copytruncate"),
+    flag("log-format", FlagKind::OneOf(&["json", "console"]), "json", "Log format: json or console.").new_in_36(),
+    flag("log-outputs", FlagKind::Words, "default", "Comma-separated log targets: default, stderr, stdout or file paths."),
+    flag("enable-log-rotation", FlagKind::Bool, "false", "Rotate the log file by size.")
+        .warned("Quorate does not rotate log files; use logrotate with copytruncate"),
     flag(
         "log-rotation-config-json",
         FlagKind::Text,
         r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
-        "When to begin a new log file.",
+        "Log rotation settings, as JSON.",
     )
-    .warned("log rotation is not built; the log goes to one file"),
-    flag("enable-pprof", FlagKind::Bool, "false", "Serve Go's profiles.").warned("there is no Go runtime here to profile"),
-    flag("metrics", FlagKind::OneOf(&["basic", "extensive"]), "basic", "Whether gRPC's histograms are among the metrics."),
-    flag("enable-distributed-tracing", FlagKind::Bool, "false", "Send traces by OpenTelemetry.").new_in_36().warned(TRACING),
+    .warned("Quorate does not rotate log files"),
+    flag("enable-pprof", FlagKind::Bool, "false", "Serve Go pprof profiles.").warned("Quorate has no Go runtime to profile"),
+    flag("metrics", FlagKind::OneOf(&["basic", "extensive"]), "basic", "Metrics detail: basic, or extensive to include gRPC histograms."),
+    flag("enable-distributed-tracing", FlagKind::Bool, "false", "Export traces with OpenTelemetry.").new_in_36().warned(TRACING),
     tracing("distributed-tracing-address", FlagKind::Text, "localhost:4317").new_in_36(),
     tracing("distributed-tracing-service-name", FlagKind::Text, "etcd").new_in_36(),
     tracing("distributed-tracing-instance-id", FlagKind::Text, "").new_in_36(),
@@ -40,15 +40,15 @@ pub(super) const FLAGS: &[Flag] = &[
     tracing("experimental-distributed-tracing-service-name", FlagKind::Text, "etcd"),
     tracing("experimental-distributed-tracing-instance-id", FlagKind::Text, ""),
     tracing("experimental-distributed-tracing-sampling-rate", FlagKind::Signed, "0"),
-    flag("warning-apply-duration", FlagKind::Span, "100ms", "Log a request whose application takes longer.")
+    flag("warning-apply-duration", FlagKind::Span, "100ms", "Log requests that take longer than this to apply.")
         .new_in_36()
-        .warned("slow applications are not logged"),
-    flag("experimental-warning-apply-duration", FlagKind::Span, "100ms", "The same, by its older name.")
-        .warned("slow applications are not logged"),
-    flag("warning-unary-request-duration", FlagKind::Span, "300ms", "Log a request that takes longer.")
+        .warned("slow applies are not logged"),
+    flag("experimental-warning-apply-duration", FlagKind::Span, "100ms", "Older name of --warning-apply-duration.")
+        .warned("slow applies are not logged"),
+    flag("warning-unary-request-duration", FlagKind::Span, "300ms", "Log unary requests that take longer than this.")
         .new_in_36()
-        .warned("slow requests are not logged one by one"),
-    flag("experimental-warning-unary-request-duration", FlagKind::Span, "300ms", "The same, by its older name.")
+        .warned("slow requests are not logged individually"),
+    flag("experimental-warning-unary-request-duration", FlagKind::Span, "300ms", "Older name of --warning-unary-request-duration.")
         .new_in_36()
-        .warned("slow requests are not logged one by one"),
+        .warned("slow requests are not logged individually"),
 ];

@@ -3,32 +3,32 @@
 use super::{Flag, flag};
 use crate::command::value::FlagKind;
 
-const V2: &str = "the v2 API is not served, as in etcd 3.6; v3 is served all the same";
-const PROXY: &str = "there is no v2 proxy here";
-const IGNORED: &str = "etcd ignores this flag, too";
+const V2: &str = "only the v3 API is served, as in etcd 3.6";
+const PROXY: &str = "Quorate has no v2 proxy";
+const IGNORED: &str = "etcd also ignores this flag";
 
 const fn proxy(name: &'static str, default: &'static str) -> Flag {
-    flag(name, FlagKind::Number(u32::MAX as u64), default, "A detail of the v2 proxy.").gone_in_36().warned(PROXY)
+    flag(name, FlagKind::Number(u32::MAX as u64), default, "v2 proxy option.").gone_in_36().warned(PROXY)
 }
 
 const fn ignored(name: &'static str) -> Flag {
-    flag(name, FlagKind::Text, "", "Nothing any more.").gone_in_36().not_in_file().warned(IGNORED)
+    flag(name, FlagKind::Text, "", "Obsolete.").gone_in_36().not_in_file().warned(IGNORED)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
     flag("enable-v2", FlagKind::Bool, "false", "Serve the v2 API.").gone_in_36().warned(V2),
-    flag("experimental-enable-v2v3", FlagKind::Text, "", "Serve the v2 API from v3's data.").gone_in_36().warned(V2),
+    flag("experimental-enable-v2v3", FlagKind::Text, "", "Emulate the v2 API on the v3 store.").gone_in_36().warned(V2),
     flag(
         "v2-deprecation",
         FlagKind::OneOf(&["not-yet", "write-only", "write-only-drop-data", "gone"]),
         "not-yet",
-        "How far v2 has gone.",
+        "Deprecation stage of the v2 store.",
     )
     .gone_in_36()
     .warned(V2),
-    flag("proxy", FlagKind::OneOf(&["off", "readonly", "on"]), "off", "Be a v2 proxy and no member.")
+    flag("proxy", FlagKind::OneOf(&["off", "readonly", "on"]), "off", "Run as a v2 proxy instead of a member.")
         .gone_in_36()
-        .refused("a voting member would start where a proxy was asked for"),
+        .refused("a voting member would start instead of a proxy"),
     proxy("proxy-failure-wait", "5000"),
     proxy("proxy-refresh-interval", "30000"),
     proxy("proxy-dial-timeout", "1000"),

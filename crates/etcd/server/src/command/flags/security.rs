@@ -1,115 +1,115 @@
-//! TLS and access.
+//! Flags for TLS and access control.
 
 use super::{Flag, flag};
 use crate::command::value::FlagKind;
 
-const OWN_PORT: &str = "a member does not call its own client port";
+const OWN_PORT: &str = "a member never connects to its own client port";
 
 const fn tls(name: &'static str, kind: FlagKind, default: &'static str, key: &'static str, help: &'static str) -> Flag {
     flag(name, kind, default, help).key(key)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
-    tls("cert-file", FlagKind::Text, "", "client-transport-security.cert-file", "The server's certificate for clients."),
-    tls("key-file", FlagKind::Text, "", "client-transport-security.key-file", "The key of that certificate."),
+    tls("cert-file", FlagKind::Text, "", "client-transport-security.cert-file", "TLS server certificate for client connections."),
+    tls("key-file", FlagKind::Text, "", "client-transport-security.key-file", "Private key for --cert-file."),
     tls(
         "client-cert-file",
         FlagKind::Text,
         "",
         "client-transport-security.client-cert-file",
-        "The certificate shown to one's own client port.",
+        "Client certificate for connections to this member's own client port.",
     )
     .warned(OWN_PORT),
-    tls("client-key-file", FlagKind::Text, "", "client-transport-security.client-key-file", "The key of that certificate.")
+    tls("client-key-file", FlagKind::Text, "", "client-transport-security.client-key-file", "Private key for --client-cert-file.")
         .warned(OWN_PORT),
     tls(
         "client-cert-auth",
         FlagKind::Bool,
         "false",
         "client-transport-security.client-cert-auth",
-        "Clients must show a certificate.",
+        "Require clients to present a certificate.",
     ),
-    flag("client-crl-file", FlagKind::Text, "", "Certificates of clients that were revoked.").not_in_file(),
+    flag("client-crl-file", FlagKind::Text, "", "Revocation list (CRL) for client certificates.").not_in_file(),
     tls(
         "client-cert-allowed-hostname",
         FlagKind::Words,
         "",
         "client-transport-security.allowed-hostname",
-        "Names that clients' certificates may carry.",
+        "Allowed host names in client certificates.",
     ),
-    // etcd has it in its file alone.
+    // etcd accepts this setting only in the configuration file.
     tls(
         "client-cert-allowed-cn",
         FlagKind::Words,
         "",
         "client-transport-security.allowed-cn",
-        "Common names that clients' certificates may carry.",
+        "Allowed common names in client certificates.",
     )
     .ours(),
-    tls("trusted-ca-file", FlagKind::Text, "", "client-transport-security.trusted-ca-file", "Whose word is taken for clients."),
-    tls("auto-tls", FlagKind::Bool, "false", "client-transport-security.auto-tls", "Certificates of its own making for clients."),
-    tls("peer-cert-file", FlagKind::Text, "", "peer-transport-security.cert-file", "The certificate for other members."),
-    tls("peer-key-file", FlagKind::Text, "", "peer-transport-security.key-file", "The key of that certificate."),
+    tls("trusted-ca-file", FlagKind::Text, "", "client-transport-security.trusted-ca-file", "CA bundle for verifying client certificates."),
+    tls("auto-tls", FlagKind::Bool, "false", "client-transport-security.auto-tls", "Generate a self-signed certificate for client connections."),
+    tls("peer-cert-file", FlagKind::Text, "", "peer-transport-security.cert-file", "TLS certificate for peer connections."),
+    tls("peer-key-file", FlagKind::Text, "", "peer-transport-security.key-file", "Private key for --peer-cert-file."),
     tls(
         "peer-client-cert-file",
         FlagKind::Text,
         "",
         "peer-transport-security.client-cert-file",
-        "The certificate shown to other members.",
+        "Client certificate for outgoing peer connections.",
     ),
-    tls("peer-client-key-file", FlagKind::Text, "", "peer-transport-security.client-key-file", "The key of that certificate."),
+    tls("peer-client-key-file", FlagKind::Text, "", "peer-transport-security.client-key-file", "Private key for --peer-client-cert-file."),
     tls(
         "peer-client-cert-auth",
         FlagKind::Bool,
         "false",
         "peer-transport-security.client-cert-auth",
-        "Members must show a certificate.",
+        "Require peers to present a certificate.",
     ),
     tls(
         "peer-trusted-ca-file",
         FlagKind::Text,
         "",
         "peer-transport-security.trusted-ca-file",
-        "Whose word is taken for members.",
+        "CA bundle for verifying peer certificates.",
     ),
     tls(
         "peer-auto-tls",
         FlagKind::Bool,
         "false",
         "peer-transport-security.auto-tls",
-        "Certificates of its own making for members.",
+        "Generate a self-signed certificate for peer connections.",
     ),
-    flag("peer-crl-file", FlagKind::Text, "", "Certificates of members that were revoked.").not_in_file(),
+    flag("peer-crl-file", FlagKind::Text, "", "Revocation list (CRL) for peer certificates.").not_in_file(),
     tls(
         "peer-cert-allowed-cn",
         FlagKind::Words,
         "",
         "peer-transport-security.allowed-cn",
-        "Common names that members' certificates may carry.",
+        "Allowed common names in peer certificates.",
     ),
     tls(
         "peer-cert-allowed-hostname",
         FlagKind::Words,
         "",
         "peer-transport-security.allowed-hostname",
-        "Names that members' certificates may carry.",
+        "Allowed host names in peer certificates.",
     ),
-    flag("peer-skip-client-san-verification", FlagKind::Bool, "false", "Do not look at the names in members' certificates.")
+    flag("peer-skip-client-san-verification", FlagKind::Bool, "false", "Skip SAN verification of peers' client certificates.")
         .key("peer-transport-security.skip-client-san-verification")
         .new_in_36(),
-    flag("experimental-peer-skip-client-san-verification", FlagKind::Bool, "false", "The same, by its older name.").not_in_file(),
+    flag("experimental-peer-skip-client-san-verification", FlagKind::Bool, "false", "Older name of --peer-skip-client-san-verification.").not_in_file(),
     flag(
         "self-signed-cert-validity",
         FlagKind::Number(u32::MAX as u64),
         "1",
-        "Years for which certificates of its own making are good.",
+        "Validity of generated self-signed certificates, in years.",
     ),
-    flag("cipher-suites", FlagKind::Words, "", "Ciphers that may be used."),
-    flag("tls-min-version", FlagKind::Text, "TLS1.2", "The oldest TLS that may be used."),
-    flag("tls-max-version", FlagKind::Text, "", "The newest TLS that may be used."),
-    flag("cors", FlagKind::Words, "*", "Origins whose pages may call this member."),
-    flag("host-whitelist", FlagKind::Words, "*", "Host names under which HTTP clients may call."),
-    flag("auth-token", FlagKind::Text, "simple", "How tokens are made: simple, or jwt with its options."),
-    flag("bcrypt-cost", FlagKind::Number(u32::MAX as u64), "10", "The cost of hashing passwords."),
-    flag("auth-token-ttl", FlagKind::Number(u32::MAX as u64), "300", "Seconds for which a simple token is good."),
+    flag("cipher-suites", FlagKind::Words, "", "Comma-separated list of allowed TLS cipher suites."),
+    flag("tls-min-version", FlagKind::Text, "TLS1.2", "Minimum TLS version."),
+    flag("tls-max-version", FlagKind::Text, "", "Maximum TLS version."),
+    flag("cors", FlagKind::Words, "*", "Comma-separated origins allowed by CORS."),
+    flag("host-whitelist", FlagKind::Words, "*", "Comma-separated host names allowed in HTTP client requests."),
+    flag("auth-token", FlagKind::Text, "simple", "Auth token type: simple, or jwt with options."),
+    flag("bcrypt-cost", FlagKind::Number(u32::MAX as u64), "10", "bcrypt cost for hashing passwords, from 4 to 31."),
+    flag("auth-token-ttl", FlagKind::Number(u32::MAX as u64), "300", "Lifetime of an idle simple token, in seconds."),
 ];

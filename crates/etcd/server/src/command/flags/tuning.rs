@@ -1,18 +1,18 @@
-//! Limits, intervals and experiments.
+//! Flags for limits, intervals and experimental features.
 
 use super::{Flag, flag};
 use crate::command::value::FlagKind;
 
-const NO_BBOLT: &str = "it tunes bbolt, and there is no bbolt here";
-const KEEPALIVE: &str = "the defaults of the gRPC library are used; dead connections are noticed";
-const SOCKET: &str = "a listener always has its address for itself, and can bind one in TIME_WAIT";
-const COMPACTION_STEPS: &str = "a compaction takes its own small steps between other work";
-const CHECKPOINTS: &str = "the remaining time of leases is always saved, once all members are Quorate";
-const NO_DEFRAG: &str = "space is reused as it becomes free; there is nothing to defragment";
-const NO_DOWNGRADE: &str = "downgrades are not built yet, and starting one is refused";
+const NO_BBOLT: &str = "Quorate does not use bbolt";
+const KEEPALIVE: &str = "the gRPC library's defaults apply, and dead connections are still detected";
+const SOCKET: &str = "listeners always bind exclusively, and can bind an address in TIME_WAIT";
+const COMPACTION_STEPS: &str = "compaction always runs in small batches, interleaved with other work";
+const CHECKPOINTS: &str = "lease checkpointing is always enabled once all members run Quorate";
+const NO_DEFRAG: &str = "free space is reused automatically, so defragmentation is not needed";
+const NO_DOWNGRADE: &str = "Quorate does not implement downgrades, and rejects requests to start one";
 
 const fn old(name: &'static str, kind: FlagKind, default: &'static str, why: &'static str) -> Flag {
-    flag(name, kind, default, "See the flag of the same name without experimental.").warned(why)
+    flag(name, kind, default, "Experimental form of the etcd 3.6 flag or feature gate.").warned(why)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
@@ -20,77 +20,78 @@ pub(super) const FLAGS: &[Flag] = &[
         "threads",
         FlagKind::Number(1024),
         "0",
-        "Threads for clients and Raft; with more than 1, another applies the log. 0: one for each core, or 1 with two cores.",
+        "Threads for clients and Raft. Above 1, an extra thread applies the log. 0 means one per core, or 1 on a two-core \
+         host.",
     )
     .ours(),
-    flag("quota-backend-bytes", FlagKind::Signed, "0", "The bytes of history at which writes are refused; 0 or less: never."),
-    flag("max-txn-ops", FlagKind::Number(u32::MAX as u64), "128", "How many operations a transaction may have on one level."),
-    flag("max-request-bytes", FlagKind::Number(u32::MAX as u64), "1572864", "How large a client's request may be."),
+    flag("quota-backend-bytes", FlagKind::Signed, "0", "Reject writes once the key history reaches this size in bytes. 0 or less means no limit."),
+    flag("max-txn-ops", FlagKind::Number(u32::MAX as u64), "128", "Maximum number of operations per nesting level of a transaction."),
+    flag("max-request-bytes", FlagKind::Number(u32::MAX as u64), "1572864", "Maximum size of a client request, in bytes."),
     flag(
         "max-concurrent-streams",
         FlagKind::Number(u32::MAX as u64),
         "4294967295",
-        "How many streams a client may have open on a connection.",
+        "Maximum number of concurrent streams per client connection.",
     ),
     flag(
         "auto-compaction-mode",
         FlagKind::OneOf(&["periodic", "revision"]),
         "periodic",
-        "What auto-compaction-retention counts.",
+        "How to interpret --auto-compaction-retention: periodic or revision.",
     ),
-    flag("auto-compaction-retention", FlagKind::Text, "0", "How much history is kept: hours, a span, or revisions; 0: all."),
-    flag("backend-batch-interval", FlagKind::Span, "0s", "The longest time between commits of the data file.").warned(NO_BBOLT),
-    flag("backend-batch-limit", FlagKind::Signed, "0", "The most operations between commits of the data file.").warned(NO_BBOLT),
-    flag("backend-bbolt-freelist-type", FlagKind::Text, "", "How bbolt keeps its free pages.").warned(NO_BBOLT),
-    flag("grpc-keepalive-min-time", FlagKind::Span, "5s", "How often a client may ping.").warned(KEEPALIVE),
-    flag("grpc-keepalive-interval", FlagKind::Span, "2h0m0s", "How often clients are pinged."),
-    flag("grpc-keepalive-timeout", FlagKind::Span, "20s", "How long to wait for a ping's answer."),
+    flag("auto-compaction-retention", FlagKind::Text, "0", "History to retain, as hours, a duration or a number of revisions. 0 disables auto-compaction."),
+    flag("backend-batch-interval", FlagKind::Span, "0s", "Maximum time between backend commits.").warned(NO_BBOLT),
+    flag("backend-batch-limit", FlagKind::Signed, "0", "Maximum number of operations between backend commits.").warned(NO_BBOLT),
+    flag("backend-bbolt-freelist-type", FlagKind::Text, "", "Type of bbolt's freelist.").warned(NO_BBOLT),
+    flag("grpc-keepalive-min-time", FlagKind::Span, "5s", "Minimum interval between pings from a client.").warned(KEEPALIVE),
+    flag("grpc-keepalive-interval", FlagKind::Span, "2h0m0s", "Interval between keepalive pings to clients."),
+    flag("grpc-keepalive-timeout", FlagKind::Span, "20s", "Timeout for the response to a keepalive ping."),
     flag("enable-grpc-gateway", FlagKind::Bool, "true", "Serve gRPC as JSON over HTTP."),
-    flag("socket-reuse-port", FlagKind::Bool, "false", "Let several processes listen on one port.")
+    flag("socket-reuse-port", FlagKind::Bool, "false", "Set SO_REUSEPORT, so that several processes can listen on one port.")
         .key("socket-options.reuse-port")
         .warned(SOCKET),
-    flag("socket-reuse-address", FlagKind::Bool, "false", "Listen on an address in TIME_WAIT.")
+    flag("socket-reuse-address", FlagKind::Bool, "false", "Set SO_REUSEADDR, to allow binding an address in TIME_WAIT.")
         .key("socket-options.reuse-address")
         .warned(SOCKET),
-    flag("raft-read-timeout", FlagKind::Span, "5s", "When a silent connection to a member is given up.")
+    flag("raft-read-timeout", FlagKind::Span, "5s", "Read timeout for peer connections.")
         .not_in_file()
         .warned(KEEPALIVE),
-    flag("raft-write-timeout", FlagKind::Span, "5s", "When a stuck connection to a member is given up.")
+    flag("raft-write-timeout", FlagKind::Span, "5s", "Write timeout for peer connections.")
         .not_in_file()
         .warned(KEEPALIVE),
-    flag("unsafe-no-fsync", FlagKind::Bool, "false", "Do not sync what is written.")
-        .warned("everything is synced regardless, which is slower and safer"),
+    flag("unsafe-no-fsync", FlagKind::Bool, "false", "Disable fsync, at the risk of data loss.")
+        .warned("Quorate always syncs writes to disk"),
     flag(
         "feature-gates",
         FlagKind::Words,
         "",
-        "Features of etcd 3.6: InitialCorruptCheck=true compares histories before serving.",
+        "etcd 3.6 feature gates. InitialCorruptCheck=true checks for corruption before serving.",
     )
     .new_in_36(),
-    flag("corrupt-check-time", FlagKind::Span, "0s", "How often members' whole histories are compared; 0: now and then.")
+    flag("corrupt-check-time", FlagKind::Span, "0s", "Interval between full corruption checks. 0 selects it automatically (at least 10 minutes).")
         .new_in_36(),
-    flag("compact-hash-check-time", FlagKind::Span, "1m0s", "How often hashes of compactions are compared.").new_in_36(),
-    flag("compaction-batch-limit", FlagKind::Signed, "0", "Revisions that one step of a compaction deletes.")
+    flag("compact-hash-check-time", FlagKind::Span, "1m0s", "Interval between compaction hash checks.").new_in_36(),
+    flag("compaction-batch-limit", FlagKind::Signed, "0", "Maximum number of revisions deleted per compaction batch.")
         .new_in_36()
         .warned(COMPACTION_STEPS),
-    flag("compaction-sleep-interval", FlagKind::Span, "0s", "The pause between steps of a compaction.")
+    flag("compaction-sleep-interval", FlagKind::Span, "0s", "Delay between compaction batches.")
         .new_in_36()
         .warned(COMPACTION_STEPS),
     flag(
         "watch-progress-notify-interval",
         FlagKind::Span,
         "0s",
-        "How often idle watches that ask for it are told the revision; 0: every 10 minutes.",
+        "Interval between progress notifications to idle watches that request them. 0 means 10 minutes.",
     )
     .new_in_36(),
-    flag("memory-mlock", FlagKind::Bool, "false", "Keep the process in memory.")
+    flag("memory-mlock", FlagKind::Bool, "false", "Lock the process's pages in memory.")
         .new_in_36()
-        .warned("pages may be swapped out, as by default"),
+        .warned("memory is not locked, so pages may be swapped out"),
     flag(
         "bootstrap-defrag-threshold-megabytes",
         FlagKind::Number(u32::MAX as u64),
         "0",
-        "Defragment at the start if that frees so much.",
+        "Defragment at startup if that frees at least this many megabytes.",
     )
     .new_in_36()
     .warned(NO_DEFRAG),
@@ -98,24 +99,24 @@ pub(super) const FLAGS: &[Flag] = &[
         "snapshot-catchup-entries",
         FlagKind::Number(u64::MAX),
         "5000",
-        "Entries that stay in the log for slow followers when it is cut.",
+        "Number of entries to retain for slow followers after Raft log compaction.",
     )
     .new_in_36(),
-    flag("downgrade-check-time", FlagKind::Span, "5s", "How often a downgrade is looked after.").new_in_36().warned(NO_DOWNGRADE),
+    flag("downgrade-check-time", FlagKind::Span, "5s", "Interval between downgrade status checks.").new_in_36().warned(NO_DOWNGRADE),
     flag(
         "experimental-initial-corrupt-check",
         FlagKind::Bool,
         "false",
-        "Compare the history with other members' before serving.",
+        "Check for corruption by comparing hashes with peers before serving.",
     ),
-    flag("experimental-corrupt-check-time", FlagKind::Span, "0s", "See the flag of the same name without experimental."),
+    flag("experimental-corrupt-check-time", FlagKind::Span, "0s", "Older name of --corrupt-check-time."),
     flag(
         "experimental-compact-hash-check-enabled",
         FlagKind::Bool,
         "false",
-        "Compare hashes of compactions. Here they always are.",
+        "Compare compaction hashes between members. Always enabled in Quorate.",
     ),
-    flag("experimental-compact-hash-check-time", FlagKind::Span, "1m0s", "See the flag of the same name without experimental."),
+    flag("experimental-compact-hash-check-time", FlagKind::Span, "1m0s", "Older name of --compact-hash-check-time."),
     old("experimental-enable-lease-checkpoint", FlagKind::Bool, "false", CHECKPOINTS),
     old("experimental-enable-lease-checkpoint-persist", FlagKind::Bool, "false", CHECKPOINTS),
     old("experimental-compaction-batch-limit", FlagKind::Signed, "0", COMPACTION_STEPS),
@@ -124,13 +125,13 @@ pub(super) const FLAGS: &[Flag] = &[
         "experimental-watch-progress-notify-interval",
         FlagKind::Span,
         "0s",
-        "See the flag of the same name without experimental.",
+        "Older name of --watch-progress-notify-interval.",
     ),
     old("experimental-downgrade-check-time", FlagKind::Span, "5s", NO_DOWNGRADE),
-    old("experimental-memory-mlock", FlagKind::Bool, "false", "pages may be swapped out, as by default"),
+    old("experimental-memory-mlock", FlagKind::Bool, "false", "memory is not locked, so pages may be swapped out"),
     old("experimental-txn-mode-write-with-shared-buffer", FlagKind::Bool, "true", NO_BBOLT),
     old("experimental-stop-grpc-service-on-defrag", FlagKind::Bool, "false", NO_DEFRAG),
     old("experimental-bootstrap-defrag-threshold-megabytes", FlagKind::Number(u32::MAX as u64), "0", NO_DEFRAG),
-    flag("experimental-snapshot-catchup-entries", FlagKind::Number(u64::MAX), "5000", "The same, by its older name.")
+    flag("experimental-snapshot-catchup-entries", FlagKind::Number(u64::MAX), "5000", "Older name of --snapshot-catchup-entries.")
         .key("experimental-snapshot-catch-up-entries"),
 ];

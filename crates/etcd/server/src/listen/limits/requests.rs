@@ -12,7 +12,8 @@ use tonic::body::Body;
 
 /// Maximum total size of headers, incomplete requests and the messages of running calls.
 const REQUEST_BYTES_MAX: usize = 128 << 20;
-/// Connections and small buffers may exceed that by this much. So large requests fail first, and with etcd's error instead of a reset.
+/// Extra budget for connections and small buffers, so that large requests fail first, with etcd's error instead of a stream
+/// reset.
 const HEADROOM_BYTES: usize = 16 << 20;
 /// Maximum size of a buffer that may use the headroom.
 const SMALL_BUFFER_BYTES: usize = 64 << 10;

@@ -1,6 +1,7 @@
 //! Limits the memory that responses to slow clients may hold. For requests, see `requests`.
 //!
-//! A response counts until the client's window has taken its last byte. A client that requests everything and reads nothing is rejected.
+//! A response is charged until flow control has admitted its last byte. A client that keeps requesting without reading is
+//! rejected.
 
 use super::requests::CALL_BYTES;
 use super::too_many;
@@ -14,16 +15,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
-/// What is smaller is not counted once it is on its way to the connection.
+/// Minimum size of a response that stays charged after it is passed to the connection.
 pub(crate) const ANSWER_BYTES: usize = 16 << 10;
-/// About so many mebibytes of large answers are made at a time: each is in memory twice while it is encoded. How large one is, is known
-/// only afterwards, so it is taken to be about as large as those before it.
+/// Approximate total size of the large responses built concurrently. Each is in memory twice during encoding. Sizes are not known
+/// in advance, so they are estimated from recent responses.
 const LARGE_MIB: u32 = 32;
-/// As large is the first one taken to be.
+/// Initial size estimate for a large response.
 const FIRST_BYTES: usize = 8 << 20;
-/// So many requests may wait for their turn to be answered largely.
+/// Maximum number of requests waiting for a large-response permit.
 const TURNS_MAX: usize = 1024;
-/// Each deferred answer keeps a view while it waits for a worker.
+/// Maximum number of in-flight deferrable commands. Each deferred response pins a view while it waits for a worker.
 const DEFERRABLE_MAX: usize = 256;
 
 /// The client port's budgets.
@@ -31,11 +32,11 @@ const DEFERRABLE_MAX: usize = 256;
 pub(crate) struct ClientBudgets {
     pub(crate) unsent: UnreadAnswers,
     large: Arc<Semaphore>,
-    /// Places to wait for one of these.
+    /// Bounds the number of requests waiting on `large`.
     places: Semaphore,
-    /// Places for commands whose answer may be deferred, until a worker has begun that answer.
+    /// Permits for commands whose response may be deferred. Held until a worker starts the response.
     pub(crate) deferrable: Arc<Semaphore>,
-    /// How large large answers have been lately.
+    /// Running estimate of the size of a large response.
     expected: AtomicUsize,
 }
 
@@ -43,7 +44,7 @@ pub(crate) struct ClientBudgets {
 pub(crate) struct AnswerPermit(Option<OwnedSemaphorePermit>);
 
 impl AnswerPermit {
-    /// Of an answer that waits for no turn.
+    /// An empty permit, for a response that is not throttled.
     pub(crate) fn none() -> AnswerPermit {
         AnswerPermit(None)
     }
@@ -60,20 +61,20 @@ impl ClientBudgets {
         }
     }
 
-    /// A small answer that its client has no room for. It counts with the call that holds it.
+    /// Charges a small response that is blocked by flow control, plus the call that holds it.
     pub(crate) fn held_up(&self, bytes: usize) -> BudgetShare {
         self.unsent.hold(bytes + CALL_BYTES)
     }
 
-    /// A text, which counts until its client has taken it.
+    /// Charges a large buffer until it has been sent.
     pub(crate) fn text(&self, text: impl Into<Bytes>) -> Bytes {
         let text = text.into();
         let bytes = text.len();
         if bytes < ANSWER_BYTES { text } else { shared(text, Arc::new(self.unsent.hold(bytes))) }
     }
 
-    /// Counts the large messages of a streamed response until the client has taken them. At the limit such a message ends the stream
-    /// with Unavailable, after which etcd's clients resume a watch.
+    /// Charges the large messages of a streamed response until they are sent. At the limit, such a message ends the stream with
+    /// Unavailable, after which etcd's clients resume a watch.
     pub(crate) fn stream_chunk(&self, chunk: Vec<u8>) -> Result<Bytes, Status> {
         if chunk.len() >= ANSWER_BYTES && self.unsent.is_full() {
             return Err(Status::unavailable(KnownError::TooManyRequests.text()));
@@ -81,13 +82,13 @@ impl ClientBudgets {
         Ok(self.text(chunk))
     }
 
-    /// Gets a permit to build a response. A large response waits for its turn, and is refused while clients leave too much unread.
-    /// The holder blocks other requests, so it should wait only for the local state machine, or for the log if it writes.
+    /// Acquires a permit to build a response. A large response queues for it, and is rejected while too much response data is
+    /// unread. The holder blocks other requests, so it should wait only for the local state machine, or for the log if it writes.
     pub(crate) async fn turn(&self, large: bool) -> Result<AnswerPermit, Status> {
         let permit = if large {
             let _place = self.places.try_acquire().map_err(|_| too_many())?;
             let mebibytes = u32::try_from(self.expected.load(Ordering::Relaxed) >> 20).unwrap_or(u32::MAX);
-            let permit = self.large.clone().acquire_many_owned(mebibytes.clamp(1, LARGE_MIB)).await.expect("never closed");
+            let permit = self.large.clone().acquire_many_owned(mebibytes.clamp(1, LARGE_MIB)).await.expect("semaphore is never closed");
             Some(permit)
         } else {
             None
@@ -99,7 +100,7 @@ impl ClientBudgets {
     /// The reservation for an encoded response of `bytes`, unless it is too small to count.
     pub(crate) fn reserve(&self, turn: &AnswerPermit, bytes: usize) -> Option<BudgetShare> {
         if turn.0.is_some() {
-            // One that is larger counts at once, smaller ones by and by.
+            // The estimate rises immediately and decays slowly.
             let before = self.expected.load(Ordering::Relaxed);
             self.expected.store(bytes.max(before - before / 64), Ordering::Relaxed);
         }
@@ -107,13 +108,13 @@ impl ClientBudgets {
     }
 }
 
-/// Whether an answer may hold more than some hundred keys.
+/// Whether the response may contain more than 1,000 keys.
 pub(crate) fn is_large(request: &RangeRequest) -> bool {
     const FEW: i64 = 1000;
     !request.range_end.is_empty() && !request.count_only && !(1..=FEW).contains(&request.limit)
 }
 
-/// The same for any range within.
+/// Whether any range in the transaction, including nested ones, is large.
 pub(crate) fn is_large_txn(request: &TxnRequest) -> bool {
     request.success.iter().chain(&request.failure).any(|op| match op {
         Op::Range(range) => is_large(range),
@@ -139,14 +140,14 @@ mod tests {
         let meter = ClientBudgets::new(UnreadAnswers::new(1 << 30));
         let mut running = Vec::new();
         for _ in 0..LARGE_MIB as usize * (1 << 20) / FIRST_BYTES {
-            running.push(meter.turn(true).await.expect("it is their turn"));
+            running.push(meter.turn(true).await.expect("permit is available"));
         }
         let mut cx = Context::from_waker(Waker::noop());
         let mut waiting: Vec<_> = (0..TURNS_MAX).map(|_| Box::pin(meter.turn(true))).collect();
         assert!(waiting.iter_mut().all(|turn| turn.as_mut().poll(&mut cx).is_pending()));
         assert!(is_too_many(meter.turn(true).await));
-        assert!(meter.turn(false).await.is_ok(), "small ones wait for nobody");
-        // One who goes away leaves its place to another.
+        assert!(meter.turn(false).await.is_ok(), "small responses must not wait");
+        // A cancelled waiter frees its slot.
         waiting.pop();
         let mut last = pin!(meter.turn(true));
         assert!(last.as_mut().poll(&mut cx).is_pending());

@@ -1,7 +1,7 @@
-//! Transactions and deletions whose answer may have any size.
+//! Transactions and deletions with responses of unbounded size.
 //!
-//! The state machine defers their large reads (`keyspace::DeferredAnswer`). A worker begins those in a view, and the rest goes as for a
-//! [long range](super::streamed).
+//! The state machine defers their large reads. A worker starts those reads on a view, and the remainder is
+//! [streamed](super::streamed) like a large range.
 
 use super::checked;
 use super::streamed::{BegunAnswer, PIECE_BYTES, begun, incomplete_answer};
@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Status;
 
-/// Has a command carried out, and reads about `first_bytes` of its deferred keys. `None`: all of them.
+/// Executes a command, and reads about `first_bytes` of its deferred keys, or all of them if `None`.
 pub(crate) async fn write(
     port: &ContextWithCredentials,
     command: Command,
@@ -29,7 +29,7 @@ async fn write_and_read(
     command: Command,
     first_bytes: Option<usize>,
 ) -> Result<BegunAnswer, Status> {
-    // Whatever may refuse the command comes before the log.
+    // Run all admission checks before the command reaches the log.
     let waiting = port.handle.read_place(command.bytes()).map_err(|_| too_many())?;
     let place =
         timeout(port.config.request_timeout(), port.meter.deferrable.clone().acquire_owned()).await.map_err(|_| too_many())?;
@@ -40,11 +40,11 @@ async fn write_and_read(
         (Answer::Deferred(deferred), held) => (deferred, held),
         (answer, held) => return Ok((answer, held, None)),
     };
-    let view = view.try_recv().expect("the view is sent before its answer");
+    let view = view.try_recv().expect("the view is sent before the response");
     let pool = if deferred.is_scan() { &port.workers.scanners } else { &port.workers.readers };
     let unsent = port.meter.unsent.clone();
     pool.run(move || {
-        // It is too late to refuse. So if clients leave much unread, less is read ahead.
+        // The command is already applied and cannot be rejected, so read less ahead under memory pressure.
         let bytes = first_bytes.map_or(usize::MAX, |bytes| if unsent.has_room() { bytes } else { PIECE_BYTES });
         let (answer, cursors) = checked(&view, view.begin_deferred(*deferred, bytes)).map_err(|why| incomplete_answer(&why))?;
         drop((held, place));
@@ -53,7 +53,7 @@ async fn write_and_read(
     .await
 }
 
-/// The same for a transaction, in the form that all members read alike.
+/// Like [`write()`], for a transaction. Wraps it if necessary, so that all members interpret it identically.
 pub(crate) async fn write_txn(
     port: &ContextWithCredentials,
     request: TxnRequest,

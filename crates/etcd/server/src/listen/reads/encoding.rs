@@ -1,4 +1,5 @@
-//! Encodes answers with many keys a key at a time, so that a worker can yield its core in between. The bytes are prost's.
+//! Encodes large responses one key at a time, so that a worker can yield the CPU between keys. The output is identical to
+//! prost's.
 
 use crate::listen::context::mixed_up;
 use etcd_wire::grpc::{Message as _, PREFIX_BYTES};
@@ -12,11 +13,11 @@ use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, k
 use storage::pace;
 use tonic::Status;
 
-/// The numbers of `RangeResponse.kvs`, `DeleteRangeResponse.prev_kvs` and `KeyValue.value`.
+/// Field numbers of `RangeResponse.kvs`, `DeleteRangeResponse.prev_kvs` and `KeyValue.value`.
 const KVS: u32 = 2;
 const PREV_KVS: u32 = 3;
 const VALUE: u32 = 5;
-/// The numbers of `TxnResponse.responses`, and of three kinds of `ResponseOp`.
+/// Field numbers of `TxnResponse.responses` and of three `ResponseOp` variants.
 pub(super) const RESPONSES: u32 = 3;
 pub(super) const RANGE: u32 = 1;
 pub(super) const DELETION: u32 = 3;
@@ -57,7 +58,7 @@ impl KvResponse {
     }
 }
 
-/// A range as a gRPC message. The caller sees to it that the length fits into four bytes.
+/// Encodes a range response as a gRPC message. The caller must ensure that the length fits in a `u32`.
 fn framed_range(range: RangeResponse) -> Vec<u8> {
     if range.kvs.len() <= 1 {
         return range.framed();
@@ -65,7 +66,7 @@ fn framed_range(range: RangeResponse) -> Vec<u8> {
     framed(range, encode_range)
 }
 
-/// The same for any answer, written by `encode`, such as [`encode_txn`].
+/// Like [`framed_range`], for any response and its encoder, such as [`encode_txn`].
 fn framed<M>(answer: M, encode: fn(M, &mut Vec<u8>)) -> Vec<u8> {
     let mut out = vec![0; PREFIX_BYTES];
     encode(answer, &mut out);
@@ -113,10 +114,10 @@ fn encode_field<M: Message>(field: u32, message: M, encode: fn(M, &mut Vec<u8>),
     encode(message, out);
 }
 
-/// The encoded size of an element of `kvs` or `prev_kvs`, once it has a value of so many bytes.
+/// The encoded size of an element of `kvs` or `prev_kvs` with a value of `value_bytes` bytes.
 pub(super) fn encoded_kv_bytes(without_value: KeyValue, value_bytes: usize) -> usize {
     let field = |number, length: usize| key_len(number) + encoded_len_varint(length as u64) + length;
-    // proto3 leaves an empty value out.
+    // proto3 omits empty values.
     let value = if value_bytes == 0 { 0 } else { field(VALUE, value_bytes) };
     field(KVS, mvccpb::KeyValue::from(without_value).encoded_len() + value)
 }

@@ -1,7 +1,8 @@
-//! `KV.RangeStream`: a range in pieces, all of one revision.
+//! `KV.RangeStream`: streams a range in chunks, all at one revision.
 //!
-//! Each piece is a new read that starts after the last key sent. It is read when the client has taken the one before. Merged, the pieces are the answer of `KV.Range`:
-//! the last one has the header, `more` and `count` (etcd 3.7: `EtcdServer.rangeStream`).
+//! Each chunk is a new read that starts after the last key sent, issued once the client has received the previous chunk. Merging
+//! the chunks yields the `KV.Range` response: the last one carries the header, `more` and `count` (etcd 3.7:
+//! `EtcdServer.rangeStream`).
 
 use super::streamed;
 use crate::listen::caller::ContextWithCredentials;
@@ -14,17 +15,17 @@ use keyspace::{Answer, Query, RangeAnswer, RangeRequest, SortOrder, SortTarget, 
 use tonic::Status;
 use tonic::codegen::BoxStream;
 
-/// A piece ends with the key that brings it to so many bytes.
+/// Target chunk size. A chunk ends with the key that reaches it.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// Begins a stream. What is wrong with the request is the call's own error.
+/// Starts the stream. An invalid request fails the call before any chunk is sent.
 pub(crate) async fn begin(
     port: ContextWithCredentials,
     request: RangeRequest,
 ) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
     check(&request)?;
     port.metrics.range();
-    // Only the first piece needs a quorum: it fixes the revision.
+    // Only the first chunk needs a read index: it determines the revision.
     if !request.serializable {
         port.confirm(request.bytes()).await?;
     }
@@ -47,16 +48,16 @@ fn check(request: &RangeRequest) -> Result<(), Status> {
     Ok(())
 }
 
-/// The unsent rest of a streamed range.
+/// The unsent remainder of a streamed range.
 struct RangeStream {
     port: ContextWithCredentials,
-    /// From the next key on.
+    /// The request, advanced to the next key.
     request: RangeRequest,
-    /// So many keys more are wanted.
+    /// Number of keys left before the limit.
     left: i64,
-    /// What the first piece said of the whole range.
+    /// Revision and total count, from the first chunk.
     whole: Option<RangeRevisionAndCount>,
-    /// The last piece counts until the next is asked for.
+    /// Charges the previous chunk until the next one is requested.
     held: AnswerReservation,
 }
 

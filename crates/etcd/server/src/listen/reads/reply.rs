@@ -12,7 +12,7 @@ use tonic::Status;
 
 /// Maximum number of keys that are converted on the connection's thread.
 const INLINE_KEYS_MAX: usize = 4_096;
-/// Size from which a response is encoded on another thread.
+/// Minimum size of a response that is encoded on another thread.
 const OFFLOAD_BYTES: usize = 1 << 20;
 
 /// The reply to a unary call.

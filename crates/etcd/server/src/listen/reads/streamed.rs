@@ -23,28 +23,28 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tonic::Status;
 
-/// An answer of up to about so many bytes is read at once.
+/// Approximate number of bytes read up front. Smaller responses are not streamed.
 pub(crate) const FIRST_BYTES: usize = 8 << 20;
 pub(crate) const PIECE_BYTES: usize = 512 << 10;
-/// If a client needs longer than this to take a piece, its view is released. The call then fails if its revision is compacted
-/// before the client reads on.
+/// Time that a client may take to receive a chunk before its view is released. The call then fails if its revision is compacted
+/// before the client resumes.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The same for the answer to a command.
+/// Like [`READ_STALL_TIMEOUT`], for the response to a write.
 const APPLIED_PATIENCE: Duration = Duration::from_secs(60);
 /// How long a response keeps its old view after it finds its revision compacted. Meanwhile the data file cannot reuse freed pages.
 const OUTDATED_MAX: Duration = Duration::from_secs(60);
 
-/// An answer with its first keys. If more remain, the `UnreadKeys` hold the reservation.
+/// A response with its first keys. If more remain, `UnreadKeys` holds the reservation.
 pub(crate) type BegunAnswer = (Answer, AnswerReservation, Option<UnreadKeys>);
 
-/// The keys that an answer still lacks.
+/// The keys of a response that have not been read yet.
 pub(crate) struct UnreadKeys {
     pub(crate) view: Arc<ReadView>,
-    /// One for each of [`Answer::key_lists`]. At least one is not done.
+    /// One cursor per key list in the response. At least one is unfinished.
     pub(crate) cursors: Vec<RangeCursor>,
-    /// Counts the memory of the cursors and of the answer's first keys.
+    /// Covers the cursors and the response's first keys.
     pub(crate) held: AnswerReservation,
-    /// Whether the answer is that of a command, which its client cannot ask for again.
+    /// Whether the response is to a write, which the client cannot request again.
     pub(crate) is_of_write: bool,
 }
 
@@ -67,33 +67,32 @@ pub(crate) trait ChunkSink {
     fn send_chunk(&mut self, chunk: Bytes) -> impl Future<Output = bool> + Send;
 }
 
-/// A stretch of a long response: bytes that are ready, or keys that are still to be read.
+/// A segment of a streamed response: encoded bytes, or keys still to be read.
 enum ResponsePart {
     Encoded(Bytes),
     Keys(RangeCursor),
 }
 
-/// Encodes a piece of a range. The cursor stands behind it.
+/// Encodes one chunk of keys. The cursor is positioned after the chunk.
 type EncodeKeys = fn(Vec<KeyValue>, &RangeCursor) -> Bytes;
 
-/// A long response, which yields its bytes a piece at a time.
+/// A large response, produced one chunk at a time.
 pub(crate) struct StreamedResponse {
     /// Size of the gRPC message, for metrics. For JSON it covers only the first keys.
     pub(crate) message_bytes: usize,
     view: Option<Arc<ReadView>>,
     outdated_since: Option<Instant>,
     parts: VecDeque<ResponsePart>,
-    /// Whether the first part is the rest of a longer one.
+    /// Whether the first part is the remainder of a split part.
     is_split: bool,
     encode: EncodeKeys,
     is_of_write: bool,
-    /// Counts the parts.
     parts_held: AnswerReservation,
-    /// Counts the piece that was read last.
+    /// Covers the most recently read chunk.
     piece_held: AnswerReservation,
 }
 
-/// Reads about `first_bytes` of an answer's keys from this member's state.
+/// Runs a query against local state, reading about `first_bytes` of its keys.
 pub(crate) async fn begin(port: &ContextWithCredentials, query: Query, first_bytes: usize) -> Result<BegunAnswer, Status> {
     let bytes = <Keyspace>::query_bytes(&query);
     let query = port.signed_query(query).await?;
@@ -110,7 +109,7 @@ pub(crate) async fn begin(port: &ContextWithCredentials, query: Query, first_byt
     Ok(first)
 }
 
-/// Counts what was read of an answer, and keeps the view if there is more.
+/// Reserves memory for the keys read so far, and retains the view if more remain.
 pub(crate) fn begun(
     answer: Answer,
     cursors: Vec<RangeCursor>,
@@ -126,9 +125,10 @@ pub(crate) fn begun(
     (answer, AnswerReservation::none(), Some(UnreadKeys { view, cursors, held, is_of_write }))
 }
 
-/// The error for a command whose answer cannot be completed. With one of etcd's own, its client would take the command for refused.
+/// The error for an applied write whose response cannot be completed. A standard etcd error would imply that the write was
+/// rejected.
 pub(crate) fn incomplete_answer(why: &Status) -> Status {
-    Status::unknown(format!("quorate: the request was applied, but its answer is incomplete ({})", why.message()))
+    Status::unknown(format!("quorate: the request was applied, but its response is incomplete ({})", why.message()))
 }
 
 impl PartialResponse {
@@ -144,7 +144,7 @@ impl PartialResponse {
 }
 
 impl StreamedResponse {
-    /// `rest.cursors` is ignored: `parts` holds them. `rest.held` counts the parts' memory until the first call of `read_next`.
+    /// `rest.cursors` is ignored: `parts` holds them. `rest.reservation` covers the parts until the first call to `read_next`.
     fn new(rest: UnreadKeys, parts: Vec<ResponsePart>, encode: EncodeKeys, message_bytes: usize) -> Self {
         let UnreadKeys { view, held, is_of_write, .. } = rest;
         let piece_held = AnswerReservation::none();
@@ -175,14 +175,14 @@ impl StreamedResponse {
 
     async fn read_next(&mut self, port: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
         self.piece_held = AnswerReservation::none();
-        // What is left of a split part keeps all of its memory.
+        // The remainder of a split part pins the whole allocation, so keep its reservation.
         if !std::mem::take(&mut self.is_split) {
             self.parts_held = AnswerReservation::of(&port.meter.unsent, self.parts.iter().map(ResponsePart::bytes).sum());
         }
         let mut cursor = match self.parts.pop_front() {
             None => return Ok(None),
             Some(ResponsePart::Encoded(mut bytes)) => {
-                // The patience is for a piece, so a slow client must not get more at once.
+                // The stall timeout is per chunk, so never give a slow client more than one chunk at a time.
                 self.is_split = bytes.len() > PIECE_BYTES;
                 if self.is_split {
                     self.parts.push_front(ResponsePart::Encoded(bytes.split_off(PIECE_BYTES)));
@@ -208,7 +208,7 @@ impl StreamedResponse {
         Ok(Some(piece))
     }
 
-    /// Waits until the client has taken a piece.
+    /// Waits until a chunk is sent. Releases the view if the client stalls.
     async fn wait_for_client<T>(&mut self, taken: impl Future<Output = T>) -> T {
         let mut taken = pin!(taken);
         let patience = if self.is_of_write { APPLIED_PATIENCE } else { PATIENCE };
@@ -219,7 +219,7 @@ impl StreamedResponse {
         taken.await
     }
 
-    /// The view for the next piece. Prefers the newest view if it has all needed revisions, so that older views are released.
+    /// The view for the next chunk. Prefers the newest view if it has all needed revisions, so that older views are released.
     async fn view_for(&mut self, port: &ClientServiceContext, cursor: &RangeCursor) -> Result<Arc<ReadView>, Status> {
         // Later ranges of a transaction may be at older revisions.
         let has_all = |view: &ReadView| {
@@ -236,7 +236,7 @@ impl StreamedResponse {
 }
 
 impl ResponsePart {
-    /// The memory that it takes.
+    /// Size in memory.
     fn bytes(&self) -> usize {
         match self {
             ResponsePart::Encoded(bytes) => bytes.len(),

@@ -1,6 +1,6 @@
-//! etcdserverpb.Auth: users, roles, and logging in.
+//! etcdserverpb.Auth: users, roles and authentication.
 //!
-//! All of it goes through the log, questions too, as in etcd. What never does is a password: it becomes a hash here, or is compared with one.
+//! As in etcd, all requests go through the log, including reads. Plaintext passwords never do: they are hashed or verified here.
 
 use crate::auth::PasswordHashingError;
 use crate::listen::caller::ContextWithCredentials;
@@ -22,27 +22,27 @@ use tracing::warn;
 #[derive(Clone)]
 pub(super) struct AuthService(pub(super) Arc<ClientServiceContext>);
 
-/// The header and the answer of an auth request, or an error.
+/// The header and result of an auth request, or an error.
 type AuthReply = Result<(Option<pb::ResponseHeader>, AuthAnswer), Status>;
 
 impl AuthService {
-    /// The port for the caller of this request, if this member may answer it.
+    /// Checks that this member may serve the request, and returns the caller's context.
     fn admitted<T>(&self, request: &Request<T>) -> Result<ContextWithCredentials, Status> {
         self.0.admit(request.metadata(), VoterRequirement::Voter)?;
         Ok(ContextWithCredentials::of(&self.0, request))
     }
 
-    /// Submits an auth request and returns its answer, for a caller that needs the answer's content.
+    /// Submits an auth request and returns its header and result.
     async fn ask<T>(&self, request: &Request<T>, asked: AuthRequest) -> AuthReply {
         answered(&self.0, self.admitted(request)?.ask(Operation::Write(Command::Auth(asked))).await?)
     }
 
-    /// Asks for something that only has to be done.
+    /// Submits an auth request and returns only its header.
     async fn have_done<T>(&self, request: &Request<T>, asked: AuthRequest) -> Result<Option<pb::ResponseHeader>, Status> {
         self.ask(request, asked).await.map(|(header, _)| header)
     }
 
-    /// Submits a request that carries a new password. Hashing is expensive, so a caller without permission is refused first.
+    /// Submits a request that carries a new password. Hashing is expensive, so permissions are checked first.
     async fn with_hash<T>(
         &self,
         request: &Request<T>,
@@ -63,7 +63,7 @@ fn answered(port: &ClientServiceContext, answer: Answer) -> AuthReply {
     }
 }
 
-/// Repeats a step of an authentication that a leader change interrupted. A duplicate only leaves an unused token.
+/// Retries an authentication step that a leader change interrupted. A duplicate only leaves an unused token.
 async fn across_elections(ctx: &ClientServiceContext, step: impl Fn() -> Operation) -> Result<Answer, Status> {
     let deadline = Instant::now() + ctx.config.request_timeout();
     loop {
@@ -79,12 +79,12 @@ async fn across_elections(ctx: &ClientServiceContext, step: impl Fn() -> Operati
 fn unhashed(why: PasswordHashingError) -> Status {
     match why {
         PasswordHashingError::Busy => known(KnownError::TooManyRequests),
-        // Go's text, and its code for what it has no code for.
+        // Matches Go's message and its fallback status code.
         PasswordHashingError::TooLong => Status::unknown("bcrypt: password length exceeds 72 bytes"),
     }
 }
 
-/// Names as clients know them. Go's members let others through, too.
+/// Converts names to strings lossily, because Go members also accept names that are not UTF-8.
 fn texts(answer: AuthAnswer) -> Vec<String> {
     match answer {
         AuthAnswer::Names(names) => names.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
@@ -93,7 +93,7 @@ fn texts(answer: AuthAnswer) -> Vec<String> {
 }
 
 impl Auth for AuthService {
-    /// Clients that bring a name and a password go on without when they hear that nobody needs to log in.
+    /// Clients configured with credentials continue without a token when this reports that auth is disabled.
     async fn authenticate(
         &self,
         request: Request<pb::AuthenticateRequest>,
@@ -111,7 +111,7 @@ impl Auth for AuthService {
             };
             if compared.as_ref() != Some(&hash) {
                 if !port.passwords.matches(password.clone(), hash.clone()).await.map_err(unhashed)? {
-                    warn!(user = name, "a log-in was refused: it was not that password");
+                    warn!(user = name, "authentication failed: incorrect password");
                     return Err(known(KnownError::AuthFailed));
                 }
                 compared = Some(hash);
@@ -120,7 +120,7 @@ impl Auth for AuthService {
             let login = Command::Auth(AuthRequest::Authenticate { user: user.clone(), token: token.clone() });
             let (header, answer) = answered(port, across_elections(port, || Operation::Write(login.clone())).await?)?;
             let AuthAnswer::LoggedIn { revision: now, after } = answer else { return Err(mixed_up(&Answer::Done)) };
-            // Else he may have got another password meanwhile.
+            // Retry if the auth revision changed, because the password may have changed too.
             if now == revision {
                 let token = port.logins.finish_token(&token, &name, revision, after).map_err(Status::unknown)?;
                 return Ok(Response::new(pb::AuthenticateResponse { header, token }));
@@ -183,7 +183,7 @@ impl Auth for AuthService {
         let pb::AuthUserChangePasswordRequest { name, password, .. } = request.get_ref();
         let asked = |hash| AuthRequest::UserChangePassword { name: name.clone().into(), password: Some(hash) };
         let header = if password.is_empty() {
-            // As in etcd, who gets an empty one cannot log in any more.
+            // As in etcd, a user whose password is set to empty can no longer authenticate.
             self.have_done(&request, asked(PasswordHash::default())).await?
         } else {
             self.with_hash(&request, password, asked).await?

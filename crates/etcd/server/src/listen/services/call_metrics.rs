@@ -1,4 +1,4 @@
-//! Per-RPC metrics. A call counts as handled when its response has been sent, or its client has left.
+//! Per-RPC metrics. A call counts as handled once its response is sent or its client disconnects.
 
 use crate::metrics::{Metrics, RpcCounters, RpcMethodLabels};
 use std::ops::Deref;

@@ -1,16 +1,16 @@
 //! The algorithm behind locks and elections, as in Go's clientv3/concurrency.
 //!
-//! Each who wants to win puts a key of his own, on his lease, under the prefix they all share. Whose key was created first has won; the
-//! others wait for the keys before theirs to go: each for the last one only, so that one deletion wakes one.
+//! Each candidate puts a key, attached to its lease, under a shared prefix. The key with the lowest create revision wins. Every
+//! other candidate watches only its immediate predecessor, so a deletion wakes one waiter.
 //!
 //! ```text
-//!   name/694d…01   created at 5   has won
+//!   name/694d…01   created at 5   owner
 //!   name/694d…07   created at 8   waits for …01
 //!   name/694d…03   created at 9   waits for …07
 //! ```
 //!
-//! Go's server asks itself as a client does, and what it is refused loses its code on the way: every error here is Unknown, with the
-//! text that a client would have been told.
+//! Go's server calls itself through a client, which loses the status codes. To match it, every error here has the code Unknown
+//! and the original message.
 
 use crate::listen::caller::{CallerIdentity, ContextWithCredentials};
 use crate::listen::context::mixed_up;
@@ -85,12 +85,12 @@ impl LockOrElectionHandle {
         write.await.map_err(|error| unknown(error.to_string()))?
     }
 
-    /// Asks for the one who has won.
+    /// A request for the current owner's key.
     pub(super) fn oldest(&self) -> RangeRequest {
         self.first(SortOrder::Ascend, 0)
     }
 
-    /// Returns once no key is left that was created before `mine`.
+    /// Waits until all keys created before `own_revision` are deleted.
     pub(super) async fn wait_for_older(&self, mine: i64) -> Result<(), Status> {
         loop {
             let last = range(&self.port, self.first(SortOrder::Descend, mine - 1)).await?;
@@ -100,12 +100,12 @@ impl LockOrElectionHandle {
         }
     }
 
-    /// What happens to those keys from `revision` on.
+    /// Watches the candidates' keys, starting at `revision`.
     pub(super) async fn events(&self, revision: i64) -> Result<LocalWatch, Status> {
         LocalWatch::of(&self.port, self.prefix.clone(), self.end(), revision).await
     }
 
-    /// One key, by when it was created; not after `latest`, unless that is 0.
+    /// A request for the first key, sorted by create revision. Excludes keys created after `latest`, unless it is 0.
     fn first(&self, sort_order: SortOrder, latest: i64) -> RangeRequest {
         RangeRequest {
             key: self.prefix.clone(),
@@ -119,7 +119,7 @@ impl LockOrElectionHandle {
     }
 
     fn end(&self) -> Bytes {
-        // The prefix ends with a slash, after which comes a zero.
+        // The prefix ends with '/', and '0' is the next byte value.
         [&self.prefix[..self.prefix.len() - 1], b"0"].concat().into()
     }
 }
@@ -131,14 +131,14 @@ pub(super) async fn lease(port: &ContextWithCredentials, ids: &Mutex<RequestIdGe
     }
     port.afford(quota::LEASE_BYTES).await.map_err(|status| unknown(status.message()))?;
     port.require(PermissionQuery::LoggedIn).await.map_err(|status| unknown(status.message()))?;
-    let id = ids.lock().expect("nobody panics while holding it").next_lease();
+    let id = ids.lock().expect("lock is not poisoned").next_lease();
     match ask(port, Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl: TTL }))).await? {
         Answer::LeaseGrant { id, .. } => Ok(id),
         other => Err(mixed_up(&other)),
     }
 }
 
-/// Does `then` if `key` was created at `created` (0: if it does not exist), else `otherwise`.
+/// Runs `then` if the create revision of `key` is `created` (0 for a missing key), and `otherwise` if not.
 pub(super) async fn if_created(
     port: &ContextWithCredentials,
     key: &Bytes,
@@ -176,12 +176,11 @@ pub(super) async fn delete(port: &ContextWithCredentials, key: Bytes) -> Result<
     }
 }
 
-/// Asks for one key.
 pub(super) fn one(key: &Bytes) -> RangeRequest {
     RangeRequest { key: key.clone(), ..RangeRequest::default() }
 }
 
-/// The first key that a step of a transaction found.
+/// The first key returned by the transaction's operation at `index`.
 fn found(answer: &TxnAnswer, step: usize) -> Option<&KeyValue> {
     match answer.responses.get(step) {
         Some(OpAnswer::Range(range)) => range.kvs.first(),
@@ -203,17 +202,17 @@ pub(super) fn watch_for(caller: Option<CallerIdentity>, request: CreateWatchRequ
     WatchStreamRequest::CreateFor { user, revision, request }
 }
 
-/// A watcher within the member.
+/// An in-process watcher.
 pub(super) struct LocalWatch {
     id: StreamId,
     handle: WatchHandle,
     hears: mpsc::UnboundedReceiver<MessageToWatchStream>,
-    /// Told, and not yet asked for.
+    /// Events received but not yet consumed.
     events: VecDeque<Arc<WatchEvent>>,
 }
 
 impl LocalWatch {
-    /// What happens to a key or a range from `revision` on.
+    /// Watches a key or range, starting at `revision`.
     pub(super) async fn of(
         port: &ContextWithCredentials,
         key: Bytes,
@@ -257,7 +256,7 @@ impl Drop for LocalWatch {
     }
 }
 
-/// Deletes a candidate's key if the client leaves while it waits, so that other candidates do not wait for that key.
+/// Deletes a candidate's key if its client disconnects while waiting, so that the key does not block other candidates.
 pub(super) struct CampaignKeyGuard {
     port: ContextWithCredentials,
     key: Option<Bytes>,
@@ -269,7 +268,7 @@ impl CampaignKeyGuard {
         CampaignKeyGuard { port: port.clone(), key: Some(key), created }
     }
 
-    /// The key stays.
+    /// Disarms the guard, keeping the key.
     pub(super) fn keep(mut self) {
         self.key = None;
     }
@@ -281,7 +280,7 @@ impl Drop for CampaignKeyGuard {
         let (port, created) = (self.port.clone(), self.created);
         spawn(async move {
             let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
-            // If that fails, it goes with its lease some day.
+            // If the delete fails, the key is removed when its lease expires.
             let _ = if_created(&port, &key, created, vec![delete], Vec::new()).await;
         });
     }

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 pub(super) struct ClusterService(pub(super) Arc<ClientServiceContext>);
 
 impl ClusterService {
-    /// These headers are the ones without a revision.
+    /// Cluster response headers carry no revision.
     fn header(&self) -> Option<pb::ResponseHeader> {
         Some(self.0.header().at(0))
     }

@@ -32,7 +32,7 @@ impl ElectionService {
     }
 }
 
-/// Gives the leader's key another value, if it is still his; returns the revision.
+/// Updates the leader key's value if the caller still owns the key. Returns the revision.
 async fn say(port: &ContextWithCredentials, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
     let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
     let txn = if_created(port, key, created, vec![put], Vec::new()).await?;
@@ -69,7 +69,8 @@ impl Election for ElectionService {
             Ok(())
         }
         .await;
-        // Only who goes away gives the key back: it may be that of a leader who campaigns again (Campaign in Go's concurrency).
+        // Delete the key only on cancellation: it may belong to a leader that is campaigning again (Campaign in Go's concurrency
+        // package).
         place.keep();
         waited?;
         let leader = Some(pb::LeaderKey { name, key, rev, lease });
@@ -133,7 +134,7 @@ fn no_leader_key() -> Status {
 /// The stream of an election's leaders and their values. It may skip some, but always delivers the latest.
 struct ObserveStream {
     campaign: LockOrElectionHandle,
-    /// What happens to the key of who leads now.
+    /// Watches the current leader's key.
     leader: Option<LocalWatch>,
 }
 

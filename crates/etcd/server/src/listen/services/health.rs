@@ -1,5 +1,5 @@
-//! grpc.health.v1.Health: whether a server serves. As in etcd, only the server as a whole has an answer, and it is always yes; but a learner
-//! does not answer, nor a member without a leader if the client asks for one.
+//! grpc.health.v1.Health. As in etcd, only overall server health is reported, and it is always SERVING. A learner rejects the
+//! call, as does a leaderless member if the client requires a leader.
 
 use super::leaderless::led;
 use crate::listen::context::{ClientServiceContext, VoterRequirement};
@@ -24,7 +24,7 @@ impl Health for HealthService {
         }
     }
 
-    /// One answer, and another if it ever changed.
+    /// Sends the current status and keeps the stream open. The status never changes.
     async fn watch(&self, request: Request<HealthCheckRequest>) -> HandlerResult<BoxStream<HealthCheckResponse>> {
         let needs_leader = self.0.admit_stream(request.metadata())?;
         let first = Ok(answer(status(&request)));
@@ -33,7 +33,7 @@ impl Health for HealthService {
     }
 }
 
-/// The empty name stands for the server as a whole.
+/// An empty service name means the whole server.
 fn status(request: &Request<HealthCheckRequest>) -> ServingStatus {
     if request.get_ref().service.is_empty() { ServingStatus::Serving } else { ServingStatus::ServiceUnknown }
 }

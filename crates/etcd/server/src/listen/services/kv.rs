@@ -45,7 +45,7 @@ pub(super) async fn range(port: &Arc<ClientServiceContext>, request: Request<pb:
     Reply::with_keys(port, answer, permit).await
 }
 
-/// Reads keys from this member's state. A query that is not quick and may be `large` first waits for a permit.
+/// Reads keys from local state. A query that cannot run inline and may be `large` first waits for a permit.
 async fn read_here(port: &ContextWithCredentials, query: Query, large: bool) -> Result<(BegunAnswer, AnswerPermit), Status> {
     if let Some((answer, held)) = port.read_quickly(&query).await? {
         return Ok(((answer, held, None), AnswerPermit::none()));
@@ -92,13 +92,13 @@ pub(super) async fn txn(port: &Arc<ClientServiceContext>, request: Request<pb::T
     let request = TxnRequest::from(request.into_inner());
     port.afford(quota::of_txn(&request)).await?;
     check_txn(&request, port.config.max_txn_ops).map_err(refused)?;
-    // What only reads needs no place in the log.
+    // Read-only transactions bypass the log.
     let reads = request.is_read_only();
     if !reads {
         check_size(port, size)?;
     }
     let (large, here) = (is_large_txn(&request), reads && request.is_serializable());
-    // Confirm with the quorum first. That can take long, and a request that holds the permit blocks others.
+    // Wait for the read index before taking the permit: the wait can be long, and a permit holder blocks other requests.
     if (large || reads) && !here {
         port.confirm(size).await?;
     }
@@ -129,7 +129,7 @@ impl Kv for KvService {
         let request = CompactRequest::from(request.into_inner());
         let physical = request.physical;
         let answer = port.ask(Operation::Write(Command::Compact(request))).await;
-        // As in etcd, also if it had been compacted before: what is left of that is waited for.
+        // As in etcd, wait for physical removal even if the revision was already compacted.
         if physical && answer.as_ref().err().is_none_or(|status| status.message() == KnownError::Compacted.text()) {
             port.handle.swept().await;
         }
@@ -140,7 +140,7 @@ impl Kv for KvService {
     }
 }
 
-/// etcd measures a request as it goes into the log: in its envelope, behind a header with the request's id.
+/// Checks the request size as etcd measures it: as a log entry, including the envelope and the header with the request id.
 fn check_size(port: &ClientServiceContext, size: usize) -> Result<(), Status> {
     const HEADER: usize = 2 + 1 + 1 + 10;
     let envelope = HEADER + 1 + encoded_len_varint(size as u64) + size;

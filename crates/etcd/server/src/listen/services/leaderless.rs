@@ -1,4 +1,4 @@
-//! Ends the streams that require a leader when there has been no leader for a while.
+//! Ends require-leader streams after a prolonged leader loss.
 
 use crate::listen::context::{ClientServiceContext, known};
 use crate::shared::status::{Leadership, StatusBoard};
@@ -26,13 +26,13 @@ pub(super) fn led<T>(
     }))
 }
 
-/// Returns when the member has been without a leader for too long.
+/// Waits until the member has been leaderless for longer than the grace period.
 async fn abandoned(board: StatusBoard, election_timeout: Duration) {
     let mut leadership = board.leadership();
     loop {
         let now = leadership.wait_for(|known| known.leaderless.is_some()).await.map(|known| *known);
         let Some(end) = now.ok().and_then(|now| end(&now, election_timeout)) else {
-            // The member is stopping, and the connection will end.
+            // The member is shutting down, which will close the connection.
             return std::future::pending().await;
         };
         if timeout_at(end.into(), leadership.wait_for(|known| known.leader.is_some())).await.is_err() {
@@ -41,7 +41,7 @@ async fn abandoned(board: StatusBoard, election_timeout: Duration) {
     }
 }
 
-/// Until when such streams do without a leader, if there is none.
+/// The end of the grace period, or `None` if there is a leader.
 fn end(leadership: &Leadership, election_timeout: Duration) -> Option<Instant> {
     Some(leadership.leaderless? + Options::default().patience_without_leader(election_timeout))
 }

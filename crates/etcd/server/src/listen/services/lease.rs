@@ -20,8 +20,7 @@ use std::task::Poll;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
-/// So many keep-alives of one stream are on their way at a time: one question to the quorum confirms all that wait for it. They are
-/// answered in order.
+/// Maximum in-flight keep-alives per stream. One quorum round trip confirms all that are waiting. Responses are sent in order.
 const RENEWED_AT_A_TIME: usize = 256;
 
 /// The Lease service.
@@ -32,14 +31,13 @@ pub(super) struct LeaseService {
 }
 
 impl LeaseService {
-    /// `ids` gives leases their ids when clients do not.
+    /// `ids` generates lease ids for clients that do not supply one.
     pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> LeaseService {
         LeaseService { port, ids }
     }
 
     async fn keep_alive(port: &ContextWithCredentials, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
-        // The revision is taken before the lease is renewed: a client must not see a renewal at a revision at which the lease had
-        // ended already.
+        // Read the revision before renewing: a client must not see a renewal at a revision where the lease had already expired.
         let header = Some(port.header().at(port.board.revision()));
         port.require(PermissionQuery::RenewLease(id)).await?;
         let ttl = match port.lessor.ask(LeaseQuery::Renew { id }).await.map_err(unknown)? {
@@ -57,7 +55,7 @@ impl Lease for LeaseService {
         port.afford(LEASE_BYTES).await?;
         port.require(PermissionQuery::LoggedIn).await?;
         let &pb::LeaseGrantRequest { ttl, id } = request.get_ref();
-        let id = if id == 0 { self.ids.lock().expect("nobody panics while holding it").next_lease() } else { id };
+        let id = if id == 0 { self.ids.lock().expect("lock is not poisoned").next_lease() } else { id };
         match port.ask(Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))).await? {
             Answer::LeaseGrant { revision, id, ttl } => {
                 let header = Some(port.header().at(revision));
@@ -105,7 +103,7 @@ impl Lease for LeaseService {
         let right = if keys { PermissionQuery::ReadLease(id) } else { PermissionQuery::LoggedIn };
         port.require(right.clone()).await?;
         let word = port.lessor.ask(LeaseQuery::Look { id, keys }).await.map_err(unknown)?;
-        // The leader does not know who asks, and keys may have come meanwhile.
+        // Check again: the leader does not know the caller, and keys may have been attached in the meantime.
         port.require(right).await?;
         let header = Some(port.header().at(port.board.revision()));
         Ok(Response::new(match word {

@@ -37,7 +37,7 @@ impl Lock for LockService {
             |revision: i64, key: Bytes| Ok(Response::new(pb::LockResponse { header: Some(port.header().at(revision)), key }));
         let Some(place) = waiting else { return locked(revision, key) };
         campaign.wait_for_older(created).await?;
-        // The lease may have ended meanwhile, and the key with it.
+        // The lease may have expired during the wait, deleting the key.
         let held = range(port, one(&key)).await?;
         place.keep();
         if held.kvs.first().is_none_or(|kv| kv.create_revision != created) {

@@ -1,4 +1,4 @@
-//! etcdserverpb.Maintenance: status, alarms, checksums, snapshots, and the hand-over of leadership.
+//! etcdserverpb.Maintenance: status, alarms, checksums, snapshots and leadership transfer.
 
 use crate::disk::BoltSnapshotReader;
 use crate::listen::caller::ContextWithCredentials;
@@ -18,10 +18,10 @@ use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 use tracing::{info, warn};
 
-/// What etcd puts into a message (snapshotSendBufferSize).
+/// Snapshot bytes per message, as in etcd (snapshotSendBufferSize).
 const PIECE_BYTES: usize = 32 << 10;
 
-/// No file of etcd's is smaller. etcdctl 3.6 divides by its size.
+/// Minimum reported database size. No etcd database is smaller, and etcdctl 3.6 divides by the size.
 const PAGE_BYTES: i64 = 4096;
 
 /// The Maintenance service.
@@ -88,8 +88,8 @@ impl Maintenance for MaintenanceService {
         }))
     }
 
-    /// Space that becomes free is used again by itself. But who follows etcd's guide compacts, defragments and disarms the alarm: by then what the
-    /// compaction took has to be free, or the alarm would be raised again.
+    /// Only waits for pending compaction, since freed space is reused automatically. etcd's guide says to compact, defragment and
+    /// disarm the alarm; the space must be free by then, or the alarm would be raised again.
     async fn defragment(&self, request: Request<pb::DefragmentRequest>) -> Result<Response<pb::DefragmentResponse>, Status> {
         let port = &ContextWithCredentials::of(&self.0, &request);
         port.admit(request.metadata(), VoterRequirement::Voter)?;
@@ -98,7 +98,7 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(pb::DefragmentResponse::default()))
     }
 
-    /// Of the whole file that a Go member would have (see `etcd_wire::buckets`).
+    /// Hashes the equivalent of a Go member's entire database (see `etcd_wire::buckets`).
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
         let port = &ContextWithCredentials::of(&self.0, &request);
         port.admit(request.metadata(), VoterRequirement::Voter)?;
@@ -113,11 +113,11 @@ impl Maintenance for MaintenanceService {
         let port = &ContextWithCredentials::of(&self.0, &request);
         port.admit_answers(request.metadata(), VoterRequirement::Anyone)?;
         port.require(PermissionQuery::Root).await?;
-        // Whatever a client was told before is in it, unless there is no quorum to ask: then it is what this member has, as etcd's always is.
+        // Include all acknowledged writes. Without a quorum, fall back to local state, which is what etcd always uses.
         if port.board.status().leader.is_some()
             && let Err(why) = port.confirm(0).await
         {
-            warn!("a client's snapshot may lack what other members have: {}", why.message());
+            warn!("read index failed; the client's snapshot may be stale: {}", why.message());
         }
         port.handle.settle().await;
         let snapshot = port.snapshotting.export().await.map_err(|why| unsaved(&why))?;
@@ -138,7 +138,7 @@ impl Maintenance for MaintenanceService {
     }
 }
 
-/// The file in pieces, and then the checksum of it (etcd: maintenanceServer.Snapshot).
+/// Streams the snapshot in chunks, followed by its checksum (etcd: maintenanceServer.Snapshot).
 fn pieces(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     stream::try_unfold(Some(snapshot), |left| async move {
         let Some(mut snapshot) = left else { return Ok(None) };
@@ -154,8 +154,8 @@ fn pieces(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb::Snapsho
 }
 
 fn unsaved(why: &ExportError) -> Status {
-    warn!("a client gets no snapshot: {why}");
-    Status::internal(format!("quorate: there is no snapshot: {why}"))
+    warn!("failed to export a snapshot for a client: {why}");
+    Status::internal(format!("quorate: cannot create snapshot: {why}"))
 }
 
 fn alarm_request(request: &pb::AlarmRequest) -> Result<AlarmRequest, Status> {
@@ -163,13 +163,13 @@ fn alarm_request(request: &pb::AlarmRequest) -> Result<AlarmRequest, Status> {
         0 => AlarmAction::Get,
         1 => AlarmAction::Activate,
         2 => AlarmAction::Deactivate,
-        other => return Err(Status::invalid_argument(format!("quorate: there is no alarm action {other}"))),
+        other => return Err(Status::invalid_argument(format!("quorate: invalid alarm action {other}"))),
     };
     let alarm = match request.alarm {
         0 => AlarmKind::None,
         1 => AlarmKind::NoSpace,
         2 => AlarmKind::Corrupt,
-        other => return Err(Status::invalid_argument(format!("quorate: there is no alarm {other}"))),
+        other => return Err(Status::invalid_argument(format!("quorate: invalid alarm type {other}"))),
     };
     Ok(AlarmRequest { action, member: request.member_id, alarm })
 }
@@ -182,7 +182,7 @@ fn kind(alarm: AlarmKind) -> pb::AlarmType {
     }
 }
 
-/// As etcd prints it.
+/// The alarm's name as etcd prints it.
 pub(crate) fn name(alarm: AlarmKind) -> &'static str {
     match alarm {
         AlarmKind::None => "NONE",

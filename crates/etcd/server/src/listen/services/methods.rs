@@ -86,7 +86,7 @@ pub(crate) struct Method {
 impl MethodTable {
     pub(super) fn new(metrics: &Arc<Metrics>, max_request_bytes: usize) -> MethodTable {
         let methods = METHODS.iter().map(|&(path, grpc_type, _)| {
-            let (grpc_service, grpc_method) = path[1..].split_once('/').expect("a service and a method");
+            let (grpc_service, grpc_method) = path[1..].split_once('/').expect("path has a service and a method");
             let name = RpcMethodLabels { grpc_method, grpc_service, grpc_type };
             let is_lease = grpc_service == "etcdserverpb.Lease";
             Arc::new(Method {
@@ -127,7 +127,7 @@ pub(crate) fn message_bytes_max(max_request_bytes: usize) -> usize {
     max_request_bytes.saturating_add(OVERHEAD_BYTES)
 }
 
-/// The error of Go's gRPC for a path that is not in the table.
+/// The error that Go's gRPC returns for an unknown path.
 pub(crate) fn unknown_method(path: &str) -> Status {
     Status::unimplemented(match path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) {
         None => format!("malformed method name: \"{path:.128}\""),
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn the_table_matches_the_proto_files() {
         for (index, (path, kind, gateway_paths)) in METHODS.into_iter().enumerate() {
-            assert_eq!(path.split('/').count(), 3, "a path is its service and its method");
+            assert_eq!(path.split('/').count(), 3, "path must be /service/method");
             for spelling in [path, &path[1..], &format!("{path}?query")] {
                 assert_eq!(grpc_index(spelling.as_bytes()), Some(index));
             }

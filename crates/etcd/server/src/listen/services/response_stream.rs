@@ -22,7 +22,7 @@ pub(super) type Reservations = (StreamReservation, Option<BudgetShare>);
 
 /// An open streaming call. Dropping it cancels the call.
 pub(crate) struct ResponseStream {
-    /// After the last message: the call's final status.
+    /// Becomes `Err` with the call's final status after the last message.
     pub(super) messages: Result<BoxStream<OutgoingMessage>, Status>,
     pub(super) call: CallMetricsGuard<Arc<MethodMetrics>>,
     /// Counts the unread responses of a subscription. Other methods reserve memory before they read.

@@ -1,8 +1,8 @@
 //! etcdserverpb.Watch.
 //!
-//! A stream is one state machine, driven by HTTP/2: it is asked for its next message only when the client has room for one. Then it
-//! looks at what the client wants first, and at what the client is to be told. So a client that does not read is not listened to
-//! either, and nothing of it moves.
+//! Each stream is a state machine that HTTP/2 polls only when flow control allows another message. A poll first reads the
+//! client's requests, then takes the next response. This provides backpressure: if a client stops reading, its requests are not
+//! read either, and the stream stalls.
 
 use super::campaign::watch_for;
 use super::leaderless::led;
@@ -28,7 +28,7 @@ use tonic::codegen::BoxStream;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::{Code, Request, Response, Status};
 
-/// So many requests of a stream may be on their way before the first answer is taken (etcd's ctrlStreamBufLen).
+/// Maximum in-flight requests per stream (etcd's ctrlStreamBufLen).
 const UNANSWERED_MAX: usize = 16;
 
 /// The Watch service.
@@ -42,8 +42,8 @@ impl Watch for WatchService {
     ) -> Result<Response<BoxStream<pb::WatchResponse>>, Status> {
         let port = ContextWithCredentials::of(&self.0, &request);
         let needs_leader = port.admit_stream(request.metadata())?;
-        // Catch up if needed: the client may have logged in at a member that is ahead of this one. If the token is still unknown,
-        // each watch request gets an error.
+        // Catch up if needed: the token may have been issued by a member that is further ahead. If it is still unknown, each
+        // watch request fails.
         let _ = port.identify().await;
         let reservation = StreamBudget::of(request.extensions()).reserve(0)?;
         let (id, hears) = port.open_watch()?;
@@ -63,19 +63,19 @@ impl Watch for WatchService {
     }
 }
 
-/// A client's stream.
+/// A client's watch stream.
 struct WatchStream {
     id: StreamId,
-    /// What the client asks for, until it has nothing more to ask.
+    /// Incoming requests. `None` once the client has half-closed the stream.
     wants: Option<Streaming<pb::WatchRequest>>,
     hears: mpsc::UnboundedReceiver<MessageToWatchStream>,
     memory: WatcherMemory,
-    /// The rest of a response that is split.
+    /// The remaining fragments of a split response.
     fragments: Option<Box<dyn Iterator<Item = pb::WatchResponse> + Send>>,
-    /// What the client has taken since that was last reported, which it is in larger steps.
+    /// Weight of the responses sent since the last report to the watch server. Reports are batched.
     untold: usize,
     told_every: usize,
-    /// Whether it was said how it ended.
+    /// Whether the final status has been returned.
     ended: bool,
     handle: WatchHandle,
     port: ContextWithCredentials,
@@ -91,7 +91,7 @@ struct WatcherMemory {
 }
 
 impl WatcherMemory {
-    /// Returns the request to pass on: a rejection, if it would create a watcher that exceeds the budget.
+    /// Returns the request to forward, or a rejection if its watcher would exceed the budget.
     fn admit(&mut self, request: WatchStreamRequest) -> WatchStreamRequest {
         let bytes = match &request {
             WatchStreamRequest::CreateFor { request, .. } => WATCHER_BYTES + request.key.len() + request.range_end.len(),
@@ -122,14 +122,14 @@ impl WatcherMemory {
 }
 
 impl WatchStream {
-    /// Passes on what the client wants, as far as there is room for answers.
+    /// Forwards client requests, up to the in-flight limit.
     fn listen(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
         while self.memory.pending.len() < UNANSWERED_MAX
             && let Some(wants) = &mut self.wants
         {
             match Pin::new(wants).poll_next(cx) {
                 Poll::Pending => return Ok(()),
-                // It may go on listening to what it asked for.
+                // Existing watchers stay active after a half-close.
                 Poll::Ready(None) => self.wants = None,
                 Poll::Ready(Some(Err(status))) => return Err(broken(status)),
                 Poll::Ready(Some(Ok(request))) => {
@@ -142,7 +142,7 @@ impl WatchStream {
         Ok(())
     }
 
-    /// Converts a client's request. `None`: the request is of an unknown kind, which does not end the stream.
+    /// Converts a client request. Returns `None` for an unknown request type, which does not end the stream.
     fn wanted(&self, request: pb::WatchRequest) -> Option<WatchStreamRequest> {
         Some(match request.request_union? {
             RequestUnion::CreateRequest(create) => match self.port.look() {
@@ -154,7 +154,7 @@ impl WatchStream {
         })
     }
 
-    /// Makes a response into the first of its messages.
+    /// Converts a response to a message. If it is fragmented, returns the first fragment and queues the rest.
     fn message(&mut self, response: WatchResponse) -> pb::WatchResponse {
         self.memory.release_if_ended(&response);
         self.untold += response.weight();
@@ -168,7 +168,7 @@ impl WatchStream {
             return message;
         }
         let mut fragments = fragments(message, message_bytes_max(self.port.config.max_request_bytes));
-        let first = fragments.next().expect("a response is at least one fragment");
+        let first = fragments.next().expect("a response has at least one fragment");
         self.fragments = Some(Box::new(fragments));
         first
     }
@@ -223,7 +223,7 @@ impl Drop for WatchStream {
     }
 }
 
-/// How the stream ends when the client's side of it broke.
+/// Maps an error on the request stream to the call's final status.
 fn broken(status: Status) -> Status {
     match status.code() {
         Code::Cancelled => known(KnownError::WatchCanceled),

@@ -1,7 +1,7 @@
-//! Access control for plain HTTP: the allowed host names, and the allowed origins of web pages.
+//! Access control for plain HTTP: the host allowlist and CORS.
 //!
-//! A web page in a user's browser can point its own host name at this machine. It can then read data here that its server cannot
-//! reach (DNS rebinding, CVE-2018-5702). `--host-whitelist` names the hosts as which this member may be called.
+//! A malicious web page can resolve its own host name to this machine, and so read data that its server cannot reach (DNS
+//! rebinding, CVE-2018-5702). `--host-whitelist` lists the host names that this member accepts.
 
 use crate::config::Config;
 use bytes::Bytes;
@@ -14,10 +14,10 @@ use hyper::{Method, Request, Response, StatusCode};
 use std::convert::Infallible;
 use tonic::body::Body;
 
-/// Stands for all of them.
+/// Matches any host or origin.
 const ANY: &str = "*";
 
-/// The origin whose pages may read the answer to this request.
+/// The `Access-Control-Allow-Origin` value for this request, if its origin is allowed.
 pub(super) fn allowed_origin<B>(request: &Request<B>, config: &Config) -> Option<HeaderValue> {
     if allows(&config.cors, ANY) {
         return Some(HeaderValue::from_static(ANY));
@@ -26,7 +26,6 @@ pub(super) fn allowed_origin<B>(request: &Request<B>, config: &Config) -> Option
     origin.to_str().is_ok_and(|origin| allows(&config.cors, origin)).then(|| origin.clone())
 }
 
-/// Tells a browser so.
 pub(super) fn allow(origin: HeaderValue, answer: &mut Response<Body>) {
     let headers = answer.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"));
@@ -34,12 +33,12 @@ pub(super) fn allow(origin: HeaderValue, answer: &mut Response<Body>) {
     headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("accept, content-type, authorization"));
 }
 
-/// A browser that asks what it may do.
+/// Whether this is a CORS preflight request.
 pub(super) fn is_preflight<B>(request: &Request<B>) -> bool {
     *request.method() == Method::OPTIONS && request.headers().contains_key(ORIGIN)
 }
 
-/// The answer to a request that calls this member by another name than it has.
+/// Returns an error response if the request's host is not on the allowlist.
 pub(super) fn refuse<B>(request: &Request<B>, config: &Config) -> Option<Response<Body>> {
     // A request may name several hosts: in an absolute target, and in repeated headers. All must be allowed.
     let headers = request.headers().get_all(HOST).iter().map(|host| host.to_str().unwrap_or_default());
@@ -48,7 +47,8 @@ pub(super) fn refuse<B>(request: &Request<B>, config: &Config) -> Option<Respons
     let host = std::iter::once(first).chain(hosts).find(|host| !allows(&config.host_whitelist, host))?;
     let host = format!("{host:.255}");
     let words = format!(
-        "quorate: this member is not called {host:?}. To allow that name, start it with --host-whitelist={host}; with TLS every name is allowed\n"
+        "quorate: host {host:?} is not allowed. To allow it, start the member with --host-whitelist={host}; with TLS every \
+         host is allowed\n"
     );
     let mut answer = Response::new(Body::new(Full::new(Bytes::from(words)).map_err(|never: Infallible| match never {})));
     *answer.status_mut() = StatusCode::MISDIRECTED_REQUEST;
@@ -62,7 +62,7 @@ fn host_name(authority: &str) -> &str {
     host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
 }
 
-/// Of no names at all is every one allowed, as in etcd.
+/// An empty list allows every name, as in etcd.
 fn allows(names: &[String], name: &str) -> bool {
     names.is_empty() || names.iter().any(|known| known == ANY || known == name)
 }

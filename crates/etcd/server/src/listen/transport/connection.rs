@@ -1,4 +1,4 @@
-//! A client's connection, from its first byte to its end.
+//! The lifecycle of a client connection.
 
 use super::guards::Guards;
 use super::metered_reader::{BufferedBytes, MeteredReader};
@@ -30,28 +30,27 @@ use tokio::time::timeout;
 use tonic::body::Body;
 use tracing::debug;
 
-/// What a client may send on one stream, and on all of a connection, before it has to wait. A client that comes back may have a hundred thousand
-/// watches to create, on many streams.
+/// Receive windows per stream and per connection. A reconnecting client may re-create 100,000 watches across many streams.
 const STREAM_WINDOW: u32 = 256 << 10;
 const CONNECTION_WINDOW: u32 = 64 << 20;
-/// The most bytes of a request's headers, as with Go's gRPC.
+/// Maximum size of a request's headers, as in Go's gRPC.
 const HEADERS_BYTES: u32 = 16 << 20;
 /// Maximum size of an HTTP/1.1 request head, as in Go's net/http.
 const HTTP1_HEAD_BYTES: usize = (1 << 20) + 4096;
-/// How long a client may take to show which HTTP it speaks. It holds a place that others wait for.
+/// Timeout for the first bytes, which identify the HTTP version. The client holds a connection slot meanwhile.
 const FIRST_WORD_PATIENCE: Duration = Duration::from_secs(10);
-/// How long it may take to send the head of a request.
+/// Timeout for reading an HTTP/1.1 request head.
 const HEAD_PATIENCE: Duration = Duration::from_secs(30);
-/// How long a client over the limit may wait before it asks; and how long its answer may take.
+/// Timeouts for a client over the connection limit: to send its request, and to receive the response.
 const OVER_LIMIT_PATIENCE: Duration = Duration::from_millis(250);
 const LEAVING: Duration = Duration::from_secs(10);
 
-/// Serves clients' connections.
+/// Serves client connections.
 #[derive(Clone)]
 pub(crate) struct ConnectionServer {
     pub(crate) entrance: PortAcceptor,
     pub(crate) config: Arc<Config>,
-    /// Once the member takes part.
+    /// Set once the member has started.
     pub(crate) services: Arc<OnceLock<Services>>,
     pub(crate) closing: signal::Receiver<bool>,
     pub(crate) connected: mpsc::Sender<Infallible>,
@@ -68,7 +67,7 @@ pub(crate) async fn serve(
 ) {
     let ConnectionServer { entrance, config, services, mut closing, connected, request_budget, stream_budget, .. } = reception;
     let patience = if place.is_over_limit { OVER_LIMIT_PATIENCE } else { FIRST_WORD_PATIENCE };
-    // Boxed, as is HTTP/1.1 below: an open connection of gRPC keeps the memory of neither.
+    // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of neither.
     let entering = Box::pin(async {
         let (mut stream, user) = entrance.enter(caller, speech, patience, |socket| socket).await?;
         let first = timeout(patience, first_bytes(&mut stream)).await.ok()?.ok()?;
@@ -79,7 +78,7 @@ pub(crate) async fn serve(
         () = closed(&mut closing) => None,
     };
     let Some((stream, user, first)) = entered else { return };
-    // Only where every client must show a certificate does its name count for a user's (etcd: AuthInfoFromTLS).
+    // The certificate name identifies a user only if client certificates are required (etcd: AuthInfoFromTLS).
     let user = user.filter(|_| config.client_tls.require_client_certificate);
     let guards =
         Guards { offer, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: place.is_over_limit };
@@ -90,12 +89,12 @@ pub(crate) async fn serve(
         Box::pin(serve_http1(first, stream, request_budget.connection(), &router, &mut closing)).await
     };
     if let Err(error) = ended {
-        debug!(%error, "a client's connection ended");
+        debug!(%error, "client connection closed with an error");
     }
     drop((connected, place));
 }
 
-/// Reads HTTP/2's preface, or as far as shows that it is none.
+/// Reads until the HTTP/2 preface is complete or the input diverges from it.
 async fn first_bytes(stream: &mut Stream) -> io::Result<Vec<u8>> {
     let (mut first, mut count) = (vec![0; PREFACE.len()], 0);
     while count < PREFACE.len() && PREFACE.starts_with(&first[..count]) {
@@ -121,7 +120,7 @@ async fn serve_http2(
         connection_window: CONNECTION_WINDOW,
         streams_max: config.max_concurrent_streams,
         head_bytes_max: HEADERS_BYTES,
-        // As in etcd, either at 0 switches pings off.
+        // As in etcd, setting either value to 0 disables pings.
         pings: (!pings.interval.is_zero() && !pings.timeout.is_zero()).then_some(pings),
     };
     let routing = router.clone();
@@ -169,7 +168,7 @@ async fn serve_http1(
     let mut call = pin!(call.run(services, &buffered));
     tokio::select! {
         () = &mut call => {}
-        // Its client hears what has become of a write.
+        // Let a unary call finish, so that the client learns the outcome of its write.
         () = closed(closing) => if once {
             let _ = timeout(LEAVING, call).await;
         }
@@ -177,7 +176,7 @@ async fn serve_http1(
     Ok(())
 }
 
-/// Runs a connection. Asks the client to disconnect when the member stops or has no room for the connection.
+/// Drives a connection. Shuts it down gracefully if the member stops or the connection is over the limit.
 async fn to_its_end<E, C: Future<Output = Result<(), E>>>(
     mut connection: Pin<&mut C>,
     shut_down: fn(Pin<&mut C>),
@@ -188,7 +187,7 @@ async fn to_its_end<E, C: Future<Output = Result<(), E>>>(
         biased;
         ended = &mut connection => return ended,
         () = closed(closing) => Duration::MAX,
-        // One request is answered, then the connection ends.
+        // Serve one request, then close the connection.
         asked = async { timeout(OVER_LIMIT_PATIENCE, router.asked.notified()).await }, if router.guards.is_over_limit => {
             if asked.is_ok() { LEAVING } else { OVER_LIMIT_PATIENCE }
         }
@@ -197,8 +196,8 @@ async fn to_its_end<E, C: Future<Output = Result<(), E>>>(
     timeout(patience, connection).await.unwrap_or(Ok(()))
 }
 
-/// Returns when the client ports are closed.
+/// Waits until the client ports are closed.
 pub(crate) async fn closed(closing: &mut signal::Receiver<bool>) {
-    // Listeners that are gone take no more clients either.
+    // A dropped sender also means that the listeners are closed.
     let _ = closing.wait_for(|closing| *closing).await;
 }

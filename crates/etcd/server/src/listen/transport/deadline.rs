@@ -62,7 +62,7 @@ pub(super) fn enforce(deadline: Result<Deadline, Status>, mut call: CallFuture, 
         let mut response = status.into_http::<()>();
         let head = EncodedResponseHeaders::head(response.status(), response.headers());
         response.headers_mut().remove(CONTENT_TYPE);
-        // Before `call` is dropped, which would reset the stream.
+        // Abort before dropping `call`, which would reset the stream.
         stream.abort(&head, &EncodedResponseHeaders::trailers(response.headers()));
     })
 }

@@ -1,12 +1,12 @@
-//! etcd's JSON gateway: each RPC is also a POST of JSON.
+//! etcd's JSON gateway, which exposes RPCs as HTTP POST endpoints.
 //!
 //! ```text
 //!   POST /v3/kv/range  {"key":"Zm9v"} ──▶ etcdserverpb.KV/Range ──▶ {"header":{…},"kvs":[…],"count":"1"}
-//!   POST /v3/watch     {"create_request":{…}} ──▶ …  ──▶ {"result":{…}}, a line for each answer
+//!   POST /v3/watch     {"create_request":{…}} ──▶ …  ──▶ {"result":{…}}, one line per response
 //! ```
 //!
-//! The JSON is protobuf's, in the form that grpc-gateway v1 gives it: fields have the names of the .proto files, 64-bit numbers are strings, bytes are base64, and
-//! what has its default value is left out. It is made of the messages' descriptions, so there is no code for a single RPC here.
+//! The JSON mapping matches grpc-gateway v1: fields keep their .proto names, 64-bit integers are strings, bytes are base64, and
+//! default values are omitted. Transcoding is driven by message descriptors, so there is no per-RPC code.
 
 mod requests;
 mod responses;
@@ -33,13 +33,12 @@ use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Status};
 
-/// What is larger is read and written as JSON on another thread.
+/// Size above which JSON transcoding is offloaded to another thread.
 const MUCH_BYTES: usize = 64 << 10;
-/// Headers that begin so are handed on without that.
+/// Headers with this prefix are forwarded as gRPC metadata, with the prefix removed.
 const METADATA: &str = "grpc-metadata-";
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// Whether a path belongs to the gateway.
 pub(super) fn is_gateways(path: &str) -> bool {
     ["/v3/", "/v3beta/"].iter().any(|prefix| path.starts_with(prefix))
 }
@@ -49,7 +48,7 @@ pub(super) fn reject(status: &Status) -> Response<Body> {
     failure(status)
 }
 
-/// Answers a request to one of those paths.
+/// Handles a gateway request.
 pub(super) async fn answer(
     request: Request<Body>,
     services: &Services,
@@ -75,7 +74,7 @@ async fn call(
     let (head, body) = request.into_parts();
     let request = tonic::Request::from_parts(MetadataMap::from_headers(metadata(&head.headers)), Extensions::new(), ());
     let permit = services.request_budget.call(method.is_long_lived(), streams)?;
-    // Bytes are a third longer in base64, and fields have names.
+    // Allow for field names and for base64's one-third overhead.
     let reader =
         JsonRequestReader::new(body, &services.request_budget, types.input, method.message_bytes_max.saturating_mul(3) / 2);
     let ((first, share), rest) = if types.takes_many {
@@ -83,7 +82,7 @@ async fn call(
     } else {
         (reader.only().await?, stream::empty().boxed())
     };
-    let slot = services.gateway_calls.clone().acquire_owned().await.expect("never closed");
+    let slot = services.gateway_calls.clone().acquire_owned().await.expect("semaphore is never closed");
     // The dispatcher takes its own reservations for messages and for streams.
     drop(share);
     if method.is_unary() {
@@ -162,8 +161,8 @@ fn words(status: StatusCode, words: String) -> Response<Body> {
     answer
 }
 
-/// A message as the gateway writes it.
+/// Transcodes a protobuf message to the gateway's JSON.
 async fn to_json(kind: &'static MessageType, message: Bytes) -> Result<String, Status> {
     let text = make(message.len() > MUCH_BYTES, move || transcode::to_json(kind, &message, JsonForm::Gateway)).await;
-    text.ok_or_else(|| Status::internal(format!("the answer is no {}", kind.name())))
+    text.ok_or_else(|| Status::internal(format!("response is not a valid {}", kind.name())))
 }

@@ -31,7 +31,7 @@ use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Extensions, Request, Status};
 
-/// What stands before and behind every good answer.
+/// Pre-encoded headers and trailers of every successful response.
 static HEAD: LazyLock<EncodedResponseHeaders> =
     LazyLock::new(|| EncodedResponseHeaders::head(StatusCode::OK, &only(CONTENT_TYPE, "application/grpc")));
 static TRAILERS: LazyLock<EncodedResponseHeaders> =
@@ -145,7 +145,8 @@ impl GrpcCall<'_> {
         }
     }
 
-    /// Reads a message of `bytes`, including its prefix. One that arrives in chunks counts as request memory meanwhile.
+    /// Reads a message of `bytes` bytes, including its prefix. A fragmented message is charged to the request budget during
+    /// reassembly.
     async fn read_message(&self, body: &mut RequestBody, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
         let mut next = async || match body.frame().await.and_then(|frame| frame.ok()?.into_data().ok()) {
             Some(piece) => {
@@ -178,7 +179,7 @@ impl GrpcCall<'_> {
         Ok(if message.len() > bytes { Bytes::copy_from_slice(content) } else { message.slice(PREFIX_BYTES..) })
     }
 
-    /// The request with the metadata that services look at.
+    /// Builds the request, keeping only the metadata that the services use.
     fn request<T>(&self, head: Head, message: T) -> Request<T> {
         let mut metadata = HeaderMap::new();
         for (name, value) in head.fields() {
@@ -196,20 +197,20 @@ impl GrpcCall<'_> {
 }
 
 impl ChunkSink for Responder {
-    /// Never returns false: the connection drops a call whose client has left.
+    /// Never returns false: the connection drops the call if the client disconnects.
     async fn send_chunk(&mut self, mut chunk: Bytes) -> bool {
         poll_fn(|cx| self.poll_send(cx, &mut chunk)).await;
         true
     }
 }
 
-/// Fails a call whose response has not begun.
+/// Fails a call before its response headers are sent.
 pub(super) fn reject(responder: Responder, status: Status) {
     let response = status.into_http::<()>();
     responder.end_with(&EncodedResponseHeaders::head(response.status(), response.headers()));
 }
 
-/// Ends a response that has begun.
+/// Sends the trailers that end a response.
 fn finish(responder: Responder, result: Result<(), Status>) {
     let Err(status) = result else { return responder.end_with(&TRAILERS) };
     let mut response = status.into_http::<()>();

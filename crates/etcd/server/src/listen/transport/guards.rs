@@ -21,12 +21,13 @@ use hyper::{Method, Request, Response, Version};
 use tonic::Status;
 use tonic::body::Body;
 
-/// The error for a client over the connection limit. Health checks are still answered.
-const NO_ROOM: &str = "quorate: this member has as many clients as it can serve; ask another, or let it open more files";
+/// The error for a client over the connection limit. Health checks are exempt.
+const NO_ROOM: &str = "quorate: client connection limit reached; use another member, or raise this member's open file limit";
 const PROBE: &str = "/grpc.health.v1.Health/Check";
-/// As in etcd, where it is a sentence of its own.
+/// etcd also has a dedicated error message for this case.
 const CERTIFICATE_NAMES_USER: &str =
-    "the common name of a client's certificate is no user name for the JSON gateway; use a certificate without one, and log in";
+    "the JSON gateway does not accept a client certificate's common name as a user name; use a certificate without one, and \
+     authenticate";
 
 /// The properties of a connection on which admission depends.
 pub(super) struct Guards {
@@ -89,7 +90,7 @@ impl Guards {
         }
         let deadline = Deadline::of_gateway(request.headers())?;
         deadline.limit(self.admit_rpc(request.uri().path(), services, streams)).await?;
-        // Only a member that serves knows whether authentication is on.
+        // Whether auth is enabled is known only after startup completes.
         if self.has_certificate_user && services.port.logins.are_needed() {
             return Err(Status::invalid_argument(CERTIFICATE_NAMES_USER));
         }

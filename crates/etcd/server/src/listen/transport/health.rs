@@ -10,27 +10,27 @@ use etcd_wire::json::Health;
 use keyspace::{AlarmKind, Answer, Query, RangeRequest};
 use tonic::Status;
 
-/// A part of a health check.
+/// An individual health check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum HealthCheck {
     /// No CORRUPT alarm.
     DataCorruption,
-    /// This member answers from its own state.
+    /// A read from local state succeeds.
     SerializableRead,
-    /// A quorum confirms what it answers.
+    /// A quorum-confirmed read succeeds.
     LinearizableRead,
-    /// This member votes: a learner refuses most of what clients ask.
+    /// The member is a voter. Learners reject most client requests.
     NonLearner,
 }
 
-/// The parts of `/livez`: is this process of any use?
+/// Liveness checks, for `/livez`.
 pub(super) const LIVE: [HealthCheck; 1] = [HealthCheck::SerializableRead];
-/// The parts of `/readyz`: should clients be sent here?
+/// Readiness checks, for `/readyz`.
 pub(super) const READY: [HealthCheck; 4] =
     [HealthCheck::DataCorruption, HealthCheck::SerializableRead, HealthCheck::LinearizableRead, HealthCheck::NonLearner];
 
 impl HealthCheck {
-    /// Its name in paths and answers.
+    /// The name used in URL paths and responses.
     pub(super) fn name(self) -> &'static str {
         match self {
             HealthCheck::DataCorruption => DATA_CORRUPTION,
@@ -40,7 +40,7 @@ impl HealthCheck {
         }
     }
 
-    /// Ok, or what is wrong.
+    /// Runs the check. The error is the failure reason.
     pub(super) async fn run(self, port: &ClientServiceContext) -> Result<(), String> {
         match self {
             HealthCheck::DataCorruption => match alarms(port).await {
@@ -58,12 +58,12 @@ impl HealthCheck {
     }
 }
 
-/// Why this member may have no leader though others run, if it knows.
+/// Formats the reasons for rejecting peers, which may explain why this member has no leader although its peers are running.
 pub(super) fn alone_because(port: &ClientServiceContext) -> String {
     port.strangers.all().into_iter().map(|(_, why)| format!("; {why}")).collect()
 }
 
-/// `/health`.
+/// Evaluates `/health`.
 pub(super) async fn is_well(port: &ClientServiceContext, excluded: &[&str], serializable: bool) -> Health {
     match alarms(port).await {
         Ok(alarms) => {
@@ -94,7 +94,7 @@ async fn alarms(port: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
     }
 }
 
-/// Any read will do: that of a key which nobody has.
+/// Probes the read path with a key that is not expected to exist.
 async fn read(port: &ClientServiceContext, here: bool) -> Result<(), String> {
     let request = RangeRequest { key: Bytes::from_static(b"\0"), keys_only: true, limit: 1, ..RangeRequest::default() };
     port.read(Query::Range(request), here).await.map(drop).map_err(|status| status.message().to_owned())

@@ -21,17 +21,17 @@ use runtime::page::LinkState;
 use serde::Serialize;
 use tonic::body::Body;
 
-/// Why a member that does not take part yet is not ready.
-const WAITING: &str = "this member has just been started and waits for the others: most of the cluster has to run";
+/// The not-ready reason while the member waits for its peers at startup.
+const WAITING: &str = "member is starting and waiting for peers: a majority of the cluster must be running";
 const LIVEZ: &str = "livez";
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
-/// What Prometheus asks for; the library writes this dialect.
+/// The content type that Prometheus requests, and the metrics library's native format.
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-/// What others are given.
+/// The classic Prometheus text format, for all other clients.
 const CLASSIC: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Answers a monitor while this member does not take part yet: it waits for others, and is alive.
+/// Serves monitoring endpoints while the member waits for its peers at startup. It is live but not ready.
 pub(super) async fn answer_early(request: &Request<()>) -> Response<Body> {
     let path = request.uri().path();
     if let Some(answer) = beside_get(request.method()) {
@@ -52,7 +52,7 @@ pub(super) async fn answer_early(request: &Request<()>) -> Response<Body> {
     }
 }
 
-/// What is answered to anything but a question: HAProxy's `option httpchk` asks `OPTIONS /` whether a member is there.
+/// Responds to methods other than GET and HEAD. HAProxy's `option httpchk` probes with `OPTIONS /`.
 fn beside_get(method: &Method) -> Option<Response<Body>> {
     if *method == Method::GET || *method == Method::HEAD {
         return None;
@@ -64,7 +64,7 @@ fn beside_get(method: &Method) -> Option<Response<Body>> {
     Some(answer)
 }
 
-/// Answers a request; `whole`: with everything, not only metrics and health.
+/// Handles a request. Without `all_endpoints`, serves only metrics, health checks and the status page.
 pub(super) async fn answer(request: &Request<()>, port: &ClientServiceContext, whole: bool) -> Response<Body> {
     let path = request.uri().path();
     if *request.method() == Method::OPTIONS
@@ -106,12 +106,12 @@ pub(super) async fn answer(request: &Request<()>, port: &ClientServiceContext, w
     }
 }
 
-/// As etcd's router has it.
+/// Matches the response of etcd's router.
 pub(super) fn not_found() -> Response<Body> {
     text(StatusCode::NOT_FOUND, TEXT, "404 page not found\n".to_owned())
 }
 
-/// What `/livez`, `/readyz` and the paths below them check.
+/// The checks for `/livez`, `/readyz` or one of their subpaths.
 fn checks(path: &str) -> Option<(&'static str, Vec<HealthCheck>)> {
     let (kind, all, rest) = if let Some(rest) = path.strip_prefix("/livez") {
         (LIVEZ, LIVE.as_slice(), rest)
@@ -181,17 +181,17 @@ struct StatusJson {
     role: String,
     term: u64,
     leader: Option<String>,
-    /// The last entry of its log.
+    /// Last log index.
     log: u64,
     commit: u64,
     applied: u64,
     revision: i64,
     pending: usize,
-    /// What stands between this member and the others.
+    /// Links to peers.
     links: Vec<LinkJson>,
-    /// Who says to be a member and is not taken for one, and why.
+    /// Peers that claim membership but are rejected, with the reasons.
     strangers: Vec<RejectedPeerJson>,
-    /// The latest, oldest first.
+    /// Recent decisions, oldest first.
     decisions: Vec<DecisionJson>,
 }
 
@@ -200,7 +200,7 @@ struct LinkJson {
     id: String,
     /// new, up, lost or refused.
     state: LinkState,
-    /// So many bytes were read from the other member.
+    /// Total bytes received from the peer.
     heard: u64,
 }
 
@@ -236,7 +236,7 @@ fn status(port: &ClientServiceContext) -> String {
         role: status.role.to_string(),
         term: status.epoch,
         leader: status.leader.map(|leader| leader.to_string()),
-        // What was noted of the log may be a moment old.
+        // The cached log index may be slightly stale.
         log: port.board.look_at_logs().get(&port.me).copied().unwrap_or_default().max(status.committed.index),
         commit: status.committed.index,
         applied: status.applied.index,
@@ -254,7 +254,7 @@ fn link(peer: &PeerLinkReport) -> LinkJson {
 }
 
 fn said(answer: health::HealthHttpResponse) -> Response<Body> {
-    text(StatusCode::from_u16(answer.status).expect("a status"), TEXT, answer.body)
+    text(StatusCode::from_u16(answer.status).expect("valid status code"), TEXT, answer.body)
 }
 
 fn text(status: StatusCode, kind: &'static str, words: String) -> Response<Body> {
@@ -267,7 +267,7 @@ fn text(status: StatusCode, kind: &'static str, words: String) -> Response<Body>
     answer
 }
 
-/// The parameters of a query. Their values here are words, so nothing is unescaped.
+/// URL query parameters. The expected values are plain words, so they are not percent-decoded.
 struct QueryParameters<'a>(&'a str);
 
 impl<'a> QueryParameters<'a> {

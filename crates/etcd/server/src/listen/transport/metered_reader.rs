@@ -54,7 +54,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for MeteredReader<R> {
         let buffered = self.buffered.0.fetch_add(count, Ordering::Relaxed) + count;
         if buffered > self.peak {
             if !(self.reservation)(buffered) {
-                return Poll::Ready(Err(Error::new(ErrorKind::OutOfMemory, "the memory limit for requests is reached")));
+                return Poll::Ready(Err(Error::new(ErrorKind::OutOfMemory, "request memory limit reached")));
             }
             self.peak = buffered;
         }

@@ -1,5 +1,5 @@
-//! The status page at `/quorate/`, served wherever `/metrics` is. It shows the cluster as this member sees it, and what the
-//! protocol does. It shows no keys, values or users.
+//! The status page at `/quorate/`, served wherever `/metrics` is. It shows this member's view of the cluster and recent protocol
+//! events, but no keys, values or users.
 
 use crate::listen::context::ClientServiceContext;
 use crate::peer::seen::PeerLinkReport;
@@ -12,7 +12,7 @@ use runtime::page::{self, ClusterView, EventText, Link, LinkState, Member, Vote,
 use std::time::Duration;
 use tonic::body::Body;
 
-/// The answer to a request for this path, if it is one of the page's.
+/// Returns the response for `path`, if it belongs to the status page.
 pub(super) async fn answer(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<Response<Body>> {
     let part = page::at(path, view).await?;
     let mut answer = Response::new(Body::new(Full::new(Bytes::from(part.text.into_owned()))));
@@ -24,7 +24,7 @@ pub(super) async fn answer(path: &str, view: impl AsyncFnOnce() -> ClusterView) 
     Some(answer)
 }
 
-/// Before this member takes part.
+/// The view shown while the member is starting.
 pub(super) fn waiting(why: &str) -> ClusterView {
     let now = wall_ms();
     ClusterView {
@@ -36,7 +36,7 @@ pub(super) fn waiting(why: &str) -> ClusterView {
     }
 }
 
-/// What this member knows of itself and of the others.
+/// Builds this member's view of the cluster.
 pub(super) fn view(port: &ClientServiceContext) -> ClusterView {
     let now = wall_ms();
     let (status, logs, me) = (port.board.status(), port.board.look_at_logs(), port.config.name.clone());
@@ -51,13 +51,13 @@ pub(super) fn view(port: &ClientServiceContext) -> ClusterView {
         name: me.clone(),
         role: status.role.to_string(),
         era: Some(status.epoch),
-        // What was noted of its log may be a moment old.
+        // The cached log index may be slightly stale.
         numbers: [
             logs.get(&port.me).copied().max(Some(status.committed.index)).map_or_else(String::new, |log| log.to_string()),
             status.applied.index.to_string(),
         ],
         follows: status.leader.filter(|&leader| leader != port.me).map(|leader| in_names(&leader.to_string())),
-        why: Some("this page shows what it knows".to_owned()),
+        why: Some("this page shows this member's view".to_owned()),
         ..Member::default()
     };
     let strangers: SmallMap<NodeId, String> = port.strangers.all().into_iter().collect();
@@ -101,7 +101,7 @@ pub(super) fn view(port: &ClientServiceContext) -> ClusterView {
     }
 }
 
-/// Nothing keeps members from having the same name. Those have their ids beside it.
+/// Member names need not be unique, so append the id to duplicates.
 fn tell_apart(seen: &mut [PeerLinkReport], me: &str) {
     let names: Vec<String> = seen.iter().map(|peer| peer.name.clone()).collect();
     for peer in seen {
@@ -111,7 +111,7 @@ fn tell_apart(seen: &mut [PeerLinkReport], me: &str) {
     }
 }
 
-/// What another member is, as far as it is known here.
+/// A peer's role, as far as this member can tell.
 fn role_of(peer: &PeerLinkReport, leader: Option<NodeId>, leads: bool) -> &'static str {
     match (peer.stands_for, link_state(peer.link)) {
         _ if leader == Some(peer.id) => "leader",
@@ -123,10 +123,10 @@ fn role_of(peer: &PeerLinkReport, leader: Option<NodeId>, leads: bool) -> &'stat
 }
 
 fn in_words(peer: &PeerLinkReport) -> String {
-    let kind = if peer.is_go { ", one of Go's" } else { "" };
+    let kind = if peer.is_go { " (Go etcd)" } else { "" };
     match (peer.stands_for, link_state(peer.link)) {
         (Some(span), _) => format!("connected for {}{kind}", span_in_words(span)),
-        (None, LinkState::Refused) => "its address refuses connections".to_owned(),
+        (None, LinkState::Refused) => "connection refused".to_owned(),
         (None, LinkState::New) => "never connected".to_owned(),
         (None, _) => "not connected".to_owned(),
     }
@@ -140,7 +140,7 @@ fn span_in_words(span: Duration) -> String {
     }
 }
 
-/// In the page's words.
+/// Converts a link state to the status page's type.
 pub(super) fn link_state(link: etcd_member::LinkState) -> LinkState {
     match link {
         etcd_member::LinkState::New => LinkState::New,

@@ -25,17 +25,17 @@ use tonic::body::Body;
 
 /// The state that all requests of one connection share.
 pub(super) struct PerConnectionRouter {
-    /// Once the member takes part.
+    /// Set once the member has started.
     services: Arc<OnceLock<Services>>,
-    /// See [`PerConnectionRouter::own_port`].
+    /// See [`PerConnectionRouter::connection_context`].
     port: OnceLock<Arc<ClientServiceContext>>,
     pub(super) guards: Guards,
     streams: StreamBudget,
-    /// Whom the connection's certificate names.
+    /// The user named in the client certificate.
     user: Option<ClientCertificateUser>,
-    /// A client over the limit has asked something.
+    /// Signals that a request has arrived, for connections over the limit.
     pub(super) asked: Notify,
-    /// What the connection is for after HTTP/1.1.
+    /// The call to run after a WebSocket upgrade.
     upgrade: Mutex<Option<WebSocketCall>>,
 }
 
@@ -60,7 +60,7 @@ impl PerConnectionRouter {
         self.port.get_or_init(|| Arc::new(ClientServiceContext::clone(&services.port)))
     }
 
-    /// A request over HTTP/2.
+    /// Routes an HTTP/2 request.
     pub(super) fn call(self: &Arc<Self>, head: Head, mut body: RequestBody, responder: Responder) -> CallFuture {
         let router = self.clone();
         let timeout = head.field(TIMEOUT).filter(|_| head.is_grpc());
@@ -120,7 +120,7 @@ impl PerConnectionRouter {
         })
     }
 
-    /// A request other than gRPC, over either HTTP version.
+    /// Routes a non-gRPC request of either HTTP version.
     pub(super) fn answer(self: Arc<Self>, request: Request<Body>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> {
         self.asked.notify_one();
         let (head, mut body) = request.into_parts();
@@ -139,7 +139,7 @@ impl PerConnectionRouter {
                 }
                 Route::WebSocket => {
                     let (response, call) = websocket::accept(request, self.streams.clone());
-                    *self.upgrade.lock().expect("nobody panics while holding it") = call;
+                    *self.upgrade.lock().expect("lock is not poisoned") = call;
                     response
                 }
                 Route::Http => {
@@ -158,9 +158,9 @@ impl PerConnectionRouter {
         })
     }
 
-    /// The call for which the connection has become a WebSocket.
+    /// Takes the WebSocket call, if the connection was upgraded.
     pub(super) fn take_upgrade(&self) -> Option<(WebSocketCall, &Services)> {
-        self.upgrade.lock().expect("nobody panics while holding it").take().zip(self.services.get())
+        self.upgrade.lock().expect("lock is not poisoned").take().zip(self.services.get())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Holds clients' requests until the member serves ([`etcd_member::Startup`]).
+//! Delays client requests until startup completes ([`etcd_member::Startup`]).
 
 use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
 
-/// Maximum wait of a status request. Then it is answered, with the startup state among its errors.
+/// Maximum delay for a Status request. It is then served, with the startup state in its `errors`.
 const STATUS_WAIT: Duration = Duration::from_millis(500);
 
-/// Returns when the gRPC or gateway request for `path` may proceed.
+/// Waits until the gRPC or gateway request for `path` may proceed.
 pub(super) async fn admit(services: &Services, path: &str, streams: &StreamBudget) -> Result<(), Status> {
     let ctx = &services.port;
     if ctx.board.is_serving() {

@@ -13,7 +13,7 @@ use keyspace::{KeyValue, RangeCursor};
 use prost::Message;
 use tonic::Status;
 
-/// No key has this version, and keys and values are base64. So nothing else looks like this.
+/// The marker is unambiguous: no real key has this version, and keys and values are base64-encoded.
 const MARKER_VERSION: i64 = -1;
 const MARKER: &str = r#"{"version":"-1"}"#;
 
@@ -26,7 +26,7 @@ pub(super) fn lay_out(
         list.kvs.push(KeyValue { version: MARKER_VERSION, ..KeyValue::default() });
     }
     let message = KvResponse::new(header, first)?.framed();
-    let text = transcode::to_json(kind, &message[PREFIX_BYTES..], JsonForm::Gateway).expect("a message of our own");
+    let text = transcode::to_json(kind, &message[PREFIX_BYTES..], JsonForm::Gateway).expect("locally encoded message is valid");
     let mut cursors = std::mem::take(&mut rest.cursors).into_iter().filter(|cursor| !cursor.is_done());
     let mut parts = Vec::new();
     for between in text.split(MARKER) {
@@ -36,11 +36,11 @@ pub(super) fn lay_out(
     Ok(StreamedResponse::new(rest, parts, encode_keys, message.len()))
 }
 
-/// Keys as a stretch of a list.
+/// Encodes keys as a fragment of a JSON array.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
-    let kind = MethodDescriptor::named("etcdserverpb.KV/Range").expect("a method of the .proto files").output;
+    let kind = MethodDescriptor::named("etcdserverpb.KV/Range").expect("method is defined in the .proto files").output;
     let range = RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() };
-    let text = transcode::to_json(kind, &range.encode_to_vec(), JsonForm::Gateway).expect("a message of our own");
-    let list = text.strip_prefix(r#"{"kvs":["#).and_then(|list| list.strip_suffix("]}")).expect("a piece has keys");
+    let text = transcode::to_json(kind, &range.encode_to_vec(), JsonForm::Gateway).expect("locally encoded message is valid");
+    let list = text.strip_prefix(r#"{"kvs":["#).and_then(|list| list.strip_suffix("]}")).expect("chunk is not empty");
     [list, if cursor.is_done() { "" } else { "," }].concat().into()
 }

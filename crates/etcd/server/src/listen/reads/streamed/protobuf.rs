@@ -1,11 +1,11 @@
 //! Lays out a streamed response as one gRPC message.
 //!
-//! gRPC and protobuf say the length of a message before the message. So the keys that were not read at once are first
-//! measured, mostly from the index, and then read and sent.
+//! gRPC and protobuf messages are length-prefixed, so the unread keys are measured first, mostly from the index, and then read
+//! and sent.
 //!
 //! ```text
-//!   Range   length │ header │ first keys │ next piece │ … │ more, count
-//!   Delete  length │ header, deleted │ first keys │ next piece │ …
+//!   Range   length │ header │ first keys │ next chunk │ … │ more, count
+//!   Delete  length │ header, deleted │ first keys │ next chunk │ …
 //!   Txn     length │ header, succeeded │ lengths │ any of these three │ lengths │ any of these three │ …
 //! ```
 
@@ -27,15 +27,15 @@ use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, k
 use std::sync::Arc;
 use tonic::Status;
 
-/// The cursor for each list of keys in an answer, and how long its keys are on the wire.
+/// The encoded size and cursor of each key list in a response.
 type MeasuredCursors = std::vec::IntoIter<(usize, RangeCursor)>;
 
 /// Writes a message, and leaves gaps in it for the keys that are still unread.
 #[derive(Default)]
 struct GappedMessageWriter {
-    /// What stands before each gap, and the keys for that gap.
+    /// For each gap, the bytes that precede it and the cursor that fills it.
     gaps: Vec<(Vec<u8>, RangeCursor)>,
-    /// What stands after the last gap.
+    /// The bytes after the last gap.
     tail: Vec<u8>,
     gap_bytes: usize,
 }
@@ -64,7 +64,7 @@ pub(super) async fn lay_out(
     encoded.await
 }
 
-/// How long the keys of a cursor are on the wire.
+/// The encoded size of a cursor's remaining keys.
 async fn encoded_bytes(port: &ClientServiceContext, view: &Arc<ReadView>, mut cursor: RangeCursor) -> Result<usize, Status> {
     let mut bytes = 0;
     while !cursor.is_done() {
@@ -78,7 +78,7 @@ async fn encoded_bytes(port: &ClientServiceContext, view: &Arc<ReadView>, mut cu
     Ok(bytes)
 }
 
-/// Keys as a stretch of a `RangeResponse` or a `DeleteRangeResponse`. They are equally long in both.
+/// Encodes keys as a fragment of a `RangeResponse` or `DeleteRangeResponse`. The size is the same for both.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
     let (kvs, mut out) = (kvs.into_iter().map(Into::into).collect(), Vec::new());
     if cursor.is_of_deletion() {
@@ -103,7 +103,7 @@ impl GappedMessageWriter {
         }
     }
 
-    /// Writes a step of a transaction, behind its two lengths.
+    /// Writes a transaction operation, preceded by its two length prefixes.
     fn op(&mut self, variant: u32, write: impl FnOnce(&mut GappedMessageWriter)) {
         let mut op = GappedMessageWriter::default();
         write(&mut op);
@@ -145,7 +145,7 @@ impl GappedMessageWriter {
         self.gaps.iter().map(|(before, _)| before.len()).sum::<usize>() + self.gap_bytes + self.tail.len()
     }
 
-    /// The parts, and the length of all of them.
+    /// Returns the parts and their total length.
     fn finish(mut self) -> Result<(Vec<ResponsePart>, usize), Status> {
         let bytes = self.bytes();
         let length = u32::try_from(bytes - PREFIX_BYTES).map_err(|_| too_long())?;

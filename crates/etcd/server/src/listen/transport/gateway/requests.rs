@@ -1,4 +1,4 @@
-//! Reads a request's JSON values one after the other and converts each into a message.
+//! Reads a sequence of JSON values from a request body and converts each to a protobuf message.
 
 use super::MUCH_BYTES;
 use crate::budget::BudgetShare;
@@ -30,7 +30,7 @@ impl JsonRequestReader {
         JsonRequestReader { buffer: budget.buffer(body), budget: budget.clone(), limit, kind }
     }
 
-    /// The only message. An empty body is an empty message.
+    /// Reads the body as a single message. An empty body is an empty message.
     pub(super) async fn only(mut self) -> Result<FirstMessage, Status> {
         while self.buffer.fill().await? {
             self.check_size(self.buffer.unread().len())?;
@@ -40,7 +40,7 @@ impl JsonRequestReader {
         Ok((Some(message), share))
     }
 
-    /// The first message and a stream of the others. `stays_open`: the call goes on after the last.
+    /// Returns the first message and a stream of the rest. With `stays_open`, the stream stays pending after the last message.
     pub(super) async fn stream(self, stays_open: bool) -> Result<(FirstMessage, BoxStream<Bytes>), Status> {
         // If the first message is invalid, the client gets an error.
         let (first, rest) = self.next().await?.unzip();
@@ -53,7 +53,7 @@ impl JsonRequestReader {
                 Ok(Some(((message, _), rest))) => Ok(Some((message, Some(rest)))),
                 Ok(None) if stays_open => std::future::pending().await,
                 Err(status) if status.code() == Code::ResourceExhausted => Err(status),
-                // As in etcd, a later invalid message only ends the requests.
+                // As in etcd, a later invalid message only ends the request stream.
                 Ok(None) | Err(_) => Ok(None),
             }
         });
@@ -61,7 +61,7 @@ impl JsonRequestReader {
         Ok(((first, share.flatten()), Box::pin(rest)))
     }
 
-    /// The next one; `None` after the last.
+    /// Reads the next message. Returns `None` at the end of the body.
     async fn next(mut self) -> Result<Option<(CountedMessage, JsonRequestReader)>, Status> {
         let mut scanner = ValueScanner::default();
         loop {
@@ -91,7 +91,7 @@ impl JsonRequestReader {
 
     fn check_size(&self, bytes: usize) -> Result<(), Status> {
         if bytes > self.limit {
-            return Err(Status::resource_exhausted(format!("a request may have {} bytes here", self.limit)));
+            return Err(Status::resource_exhausted(format!("request exceeds the limit of {} bytes", self.limit)));
         }
         Ok(())
     }
@@ -120,7 +120,7 @@ impl ValueScanner {
                 b'}' => self.depth = self.depth.saturating_sub(1),
                 _ => {}
             }
-            // Only an object or `null` is a message. Anything else ends at once, and is rejected.
+            // Only an object or `null` is a valid message. Stop at anything else, so that the parser rejects it.
             if self.depth == 0 && !b"nul".starts_with(&text[..self.length]) {
                 return true;
             }

@@ -80,7 +80,7 @@ pub(super) fn lines(
     }))
 }
 
-/// The JSON error of a failed call. It states the error twice, for clients of both formats.
+/// The JSON error of a failed call. The message appears in two fields, for clients of both formats.
 #[derive(Serialize)]
 struct ErrorJson<'a> {
     error: &'a str,
@@ -96,7 +96,7 @@ struct StreamErrorJson<'a> {
     http_status: &'a str,
 }
 
-/// The answer to a call that failed.
+/// Builds the HTTP response for a failed call.
 pub(super) fn failure(status: &Status) -> Response<Body> {
     let told = json::to_string(&ErrorJson { error: status.message(), code: status.code().into(), message: status.message() });
     let mut answer = Response::new(Body::new(Full::new(Bytes::from(told)).map_err(|never: Infallible| match never {})));
@@ -105,7 +105,7 @@ pub(super) fn failure(status: &Status) -> Response<Body> {
     answer
 }
 
-/// The last line of a stream that failed.
+/// Formats the final line of a failed stream.
 fn in_stream(status: &Status) -> String {
     let http = http_status(status.code());
     let error = StreamErrorJson {
@@ -117,7 +117,7 @@ fn in_stream(status: &Status) -> String {
     format!("{{\"error\":{}}}", json::to_string(&error))
 }
 
-/// As grpc-gateway has it (HTTPStatusFromCode).
+/// Matches grpc-gateway's HTTPStatusFromCode.
 fn http_status(code: Code) -> StatusCode {
     match code {
         Code::Ok => StatusCode::OK,

@@ -1,6 +1,7 @@
-//! The gateway over a WebSocket, as etcd offers it to web pages: each message is one of the JSON objects that a POST sends, or gets as a line.
+//! The JSON gateway over WebSocket, as etcd provides it for browsers. Each message is one JSON request object or one response
+//! line.
 //!
-//! The call itself is an ordinary one, over a connection within this process.
+//! The call is proxied to the regular gateway over an in-process HTTP connection.
 
 use super::{JSON, answer, words};
 use crate::listen::limits::streams::StreamBudget;
@@ -36,20 +37,20 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
 use tonic::body::Body;
 
-/// The one version there is.
+/// The only WebSocket protocol version.
 const VERSION: &str = "13";
-/// How web pages name a token, since they cannot set headers: `Sec-WebSocket-Protocol: Bearer, <token>`.
+/// Browsers cannot set headers on a WebSocket, so they pass a token as `Sec-WebSocket-Protocol: Bearer, <token>`.
 const BEARER: &str = "Bearer";
-/// What is read at a time; each connection holds so much.
+/// Read buffer size per connection.
 const READ_BYTES: usize = 4 << 10;
-/// Bytes on their way within this process.
+/// Capacity of the in-process pipe.
 const PIPE_BYTES: usize = 64 << 10;
 /// Maximum size of unwritten frames. Without it, pongs pile up for a client that does not read.
 const UNWRITTEN_BYTES_MAX: usize = 2 * PIPE_BYTES;
 /// Size of the header of a client's ping or pong (RFC 6455 §5.2).
 const CONTROL_HEADER_BYTES: usize = 6;
 
-/// A call over a connection that is about to become a WebSocket.
+/// A gateway call whose WebSocket upgrade is pending.
 #[derive(Debug)]
 pub(crate) struct WebSocketCall {
     upgrade: OnUpgrade,
@@ -58,28 +59,28 @@ pub(crate) struct WebSocketCall {
     authorization: Option<HeaderValue>,
 }
 
-/// Whether a client wants to go on with a WebSocket.
+/// Whether the request asks for a WebSocket upgrade.
 pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
     names(request.headers(), &CONNECTION, "upgrade") && names(request.headers(), &UPGRADE, "websocket")
 }
 
-/// The answer to a page that may not open one.
+/// The response to an upgrade request from a disallowed origin.
 pub(crate) fn foreign_page() -> Response<Body> {
-    let why = "quorate: pages of this origin are not allowed here; to allow them, start this member with --cors=<origin>\n";
+    let why = "quorate: origin not allowed; to allow it, start this member with --cors=<origin>\n";
     words(StatusCode::FORBIDDEN, why.into())
 }
 
-/// Agrees to it, or says what is wrong.
+/// Validates the handshake. Returns the response, and the call if the upgrade is accepted.
 pub(crate) fn accept(mut request: Request<()>, streams: StreamBudget) -> (Response<Body>, Option<WebSocketCall>) {
     let headers = request.headers();
     if !names(headers, &SEC_WEBSOCKET_VERSION, VERSION) {
         let mut refusal =
-            words(StatusCode::UPGRADE_REQUIRED, "quorate: this server speaks version 13 of the WebSocket protocol\n".into());
+            words(StatusCode::UPGRADE_REQUIRED, "quorate: unsupported WebSocket version: expected 13\n".into());
         refusal.headers_mut().insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static(VERSION));
         return (refusal, None);
     }
     let Some(key) = headers.get(SEC_WEBSOCKET_KEY) else {
-        return (words(StatusCode::BAD_REQUEST, "quorate: a WebSocket begins with the header Sec-WebSocket-Key\n".into()), None);
+        return (words(StatusCode::BAD_REQUEST, "quorate: missing Sec-WebSocket-Key header\n".into()), None);
     };
     let told = derive_accept_key(key.as_bytes());
     let protocol = headers.get(SEC_WEBSOCKET_PROTOCOL).and_then(|protocol| protocol.to_str().ok()?.trim().strip_prefix(BEARER));
@@ -91,7 +92,7 @@ pub(crate) fn accept(mut request: Request<()>, streams: StreamBudget) -> (Respon
     let answers = agreed.headers_mut();
     answers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     answers.insert(UPGRADE, HeaderValue::from_static("websocket"));
-    answers.insert(SEC_WEBSOCKET_ACCEPT, HeaderValue::try_from(told).expect("base64 is text"));
+    answers.insert(SEC_WEBSOCKET_ACCEPT, HeaderValue::try_from(told).expect("base64 is a valid header value"));
     if protocol.is_some() {
         answers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
     }
@@ -101,15 +102,15 @@ pub(crate) fn accept(mut request: Request<()>, streams: StreamBudget) -> (Respon
 }
 
 impl WebSocketCall {
-    /// Whether it ends with its answer.
+    /// Whether the call ends after a single response.
     pub(crate) fn answers_once(&self, services: &Services) -> bool {
         services.methods.by_gateway_path(self.path.path()).is_none_or(|(_, types)| !types.answers_many)
     }
 
-    /// Makes the call, until either side ends it.
+    /// Runs the call until either side ends it.
     pub(crate) async fn run(self, services: &Services, buffered: &BufferedBytes) {
         let Ok(upgraded) = self.upgrade.await else { return };
-        // JSON is a third longer than what it says in base64.
+        // Allow for base64's one-third overhead.
         let limit = message_bytes_max(services.port.config.max_request_bytes).saturating_mul(3) / 2;
         let limits =
             WebSocketConfig::default().read_buffer_size(READ_BYTES).max_message_size(Some(limit)).max_frame_size(Some(limit));
@@ -147,17 +148,18 @@ impl WebSocketCall {
                         let _ = requests.send(Bytes::copy_from_slice(chunk)).await;
                     }
                 }
-                // The rest, if there is any, is not for this call; only its end counts.
+                // Unless the method streams requests, discard further messages and read only to detect the close.
                 requests = requests.filter(|_| takes_many);
             }
         };
         let telling = async {
             let Ok(answer) = sender.send_request(request).await else { return };
             let mut answer = answer.into_body();
-            // A message goes in pieces as it comes: what a client does not read waits where all answers wait, and counts there.
+            // Forward fragments as they arrive, so that unread data stays in the gateway, where it is charged to the response
+            // budget.
             let mut begun = false;
             while let Some(frame) = answer.frame().await {
-                // An answer that breaks off must not pass for a whole message: the connection ends without its last piece.
+                // Close without a final fragment, so that a truncated response does not look complete.
                 let Ok(frame) = frame else { return };
                 let Ok(mut data) = frame.into_data() else { continue };
                 while !data.is_empty() {
@@ -169,7 +171,7 @@ impl WebSocketCall {
                     }
                 }
             }
-            // A single answer, or an error, has no line's end.
+            // A unary response or an error has no trailing newline.
             if begun {
                 let _ = told.send(piece(&mut begun, Bytes::new(), true)).await;
             }
@@ -187,13 +189,13 @@ impl WebSocketCall {
     }
 }
 
-/// A part of a message. `begun`: whether others came before it.
+/// Builds a message fragment. `in_message` tracks whether it continues an earlier one.
 fn piece(begun: &mut bool, data: Bytes, is_last: bool) -> Message {
     let kind = if std::mem::replace(begun, !is_last) { Data::Continue } else { Data::Text };
     Message::Frame(Frame::message(data, OpCode::Data(kind), is_last))
 }
 
-/// Whether a header has this word among others.
+/// Whether a comma-separated header contains `token`, ignoring case.
 fn names(headers: &HeaderMap, header: &HeaderName, word: &str) -> bool {
     let values = headers.get_all(header).iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split(',')).any(|value| value.trim().eq_ignore_ascii_case(word))

@@ -42,7 +42,7 @@ pub(super) fn parse_prefix(
     }
 }
 
-/// The size limit applies to the decompressed message, too. The errors are those of Go's gRPC.
+/// The size limit also applies to the decompressed message. The errors match Go's gRPC.
 pub(super) fn decompress(message: &[u8], limit: usize) -> Result<Bytes, Status> {
     let mut plain = Vec::new();
     match MultiGzDecoder::new(message).take((limit as u64).saturating_add(1)).read_to_end(&mut plain) {
