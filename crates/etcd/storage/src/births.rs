@@ -1,32 +1,33 @@
-//! The births file: the ids of the disks on which the members were created, for the members that this one has met.
+//! The `births` file, which stores the data directory id of every known member.
 //!
 //! ```text
 //!   quorate births, format 1
-//!   8211f1d0f64f3269=1f2e3d4c5b6a7988,91bc575307b13a21=…         see [`consensus::Births`]
+//!   8211f1d0f64f3269=1f2e3d4c5b6a7988,91bc575307b13a21=…         see [`consensus::DirIds`]
 //!   checksum 1f2e3d4c
 //! ```
 //!
-//! A folder that was made before there was such a file gets one at its next start. It is replaced as a whole, and only ever grows.
+//! The file is created at startup if the directory predates it. Updates replace it atomically and only add ids.
 
 use crate::error::OpenError;
 use crate::marker::{self, sealed};
 use consensus::{Birth, Births, NodeId};
 use storage::{Disk, Fault, replace_file};
 
-/// The name of the births file.
+/// Name of the file that stores the data directory ids.
 pub const FILE: &str = "births";
 const UNFINISHED: &str = "births.tmp";
 const FORMAT: u32 = 1;
 const TITLE: &str = "quorate births, format ";
 
-/// The file in which a member stores the births that it knows.
+/// Persists the known data directory ids.
 #[derive(Debug)]
 pub struct BirthsFile {
     disk: Disk,
 }
 
 impl BirthsFile {
-    /// What is known in the folder of `member`, which this process has locked. If that is nothing, not even its own birth, `drawn` is.
+    /// Loads the ids from the data directory of `member`, which the caller must have locked. If the file does not exist, creates
+    /// it with `new_id` as the member's id.
     pub fn open(disk: &Disk, member: NodeId, drawn: Birth) -> Result<(BirthsFile, Births), OpenError> {
         let file = BirthsFile { disk: disk.clone() };
         let births = match BirthsFile::read(disk)? {
@@ -41,16 +42,16 @@ impl BirthsFile {
         Ok((file, births))
     }
 
-    /// Makes durable what is known now.
+    /// Durably replaces the stored ids.
     pub fn keep(&self, births: &Births) -> Result<(), Fault> {
         replace_file(&self.disk, UNFINISHED, FILE, text(births).as_bytes())
     }
 
-    /// What is known in a folder, if anything was ever written down there.
+    /// Reads the stored ids. Returns `None` if the file does not exist.
     pub fn read(disk: &Disk) -> Result<Option<Births>, OpenError> {
         marker::read(disk, FILE, TITLE, FORMAT, |said| {
             let births = Births::parse(said.lines().nth(1)?)?;
-            // What it would say, checksum and all, is what it says.
+            // Re-encoding verifies both the format and the checksum.
             (text(&births) == said).then_some(births)
         })
     }

@@ -1,4 +1,4 @@
-//! Copies a stopped member's folder, to read it without changing it. Opening a folder writes to it, so the copy is opened instead.
+//! Copies a stopped member's data directory for offline reading. Opening a directory modifies it, so tools open the copy instead.
 
 use crate::births;
 use crate::data::{self, DataFileCacheSizes, DataFolder, Machine};
@@ -14,22 +14,22 @@ use std::io;
 use std::path::{Path, PathBuf};
 use storage::{Disk, DiskOperation, FileLock, Log, LogOptions, copy_unsynced, fault, list_dir, remove_segments};
 
-/// What a member's state lies in. Its journal is no part of that.
+/// The subdirectories that contain a member's state. The journal is not part of the state.
 const FOLDERS: [&str; 2] = ["log", data::FOLDER];
-/// Where the log goes that is in a folder of its own.
+/// The subdirectory that receives the copy of a separate WAL directory.
 const APART: &str = "apart";
 
-/// Whether a folder is for a log alone.
+/// Whether `dir` is a separate WAL directory.
 pub fn is_log_folder(folder: &Path) -> bool {
     folder.join(LOG_MARKER).is_file()
 }
 
-/// Copies the folder of a stopped member to `to`, where nothing is yet, to be opened there. What is said of its files names those in `from`,
-/// of which none is changed. A log that is in a folder of its own is looked for in `logs`.
+/// Copies a stopped member's data directory to the unused path `to`, without modifying `from`. Error messages about the copy show
+/// the original paths. If the member has a separate WAL directory, it must be among `wal_dirs`.
 ///
 /// # Errors
 ///
-/// As [`crate::open_keyspace`] has them: a member runs in `from`, or it is not a member's.
+/// Like [`crate::open_keyspace`], fails if `from` is in use or is not a member's data directory.
 pub fn duplicate(from: &Path, logs: &[PathBuf], to: &Path) -> Result<Folders, OpenError> {
     let (copy, _locked) = duplicate_data(from, to)?;
     let log = match MarkerFile::read(&copy)? {
@@ -44,7 +44,7 @@ pub fn duplicate(from: &Path, logs: &[PathBuf], to: &Path) -> Result<Folders, Op
                 return Err(OpenError::LogLeftOut { identity, data: copy.describe(""), log: at.folder });
             };
             let disk = duplicate_log(place, &to.join(APART))?;
-            // Nobody ever mistakes these copies for others.
+            // Working copies do not need unique WAL directory ids.
             Some(ConfiguredLogFolder { disk, draw: || 0 })
         }
         _ => None,
@@ -52,13 +52,14 @@ pub fn duplicate(from: &Path, logs: &[PathBuf], to: &Path) -> Result<Folders, Op
     Ok(Folders { data: copy, log })
 }
 
-/// The same for a folder whose log was in a folder of its own, and is lost. The copy has a log that begins after what the data file holds.
+/// Like [`duplicate`], for a member whose separate WAL directory is lost. The copy gets an empty WAL that starts at the data
+/// file's applied position.
 ///
-/// What the old log held beyond that is missing, and so is all that the member promised: use the copy only to bootstrap a new cluster.
+/// Later entries and the hard state are lost, so use the copy only to bootstrap a new cluster.
 ///
 /// # Errors
 ///
-/// As [`duplicate`].
+/// See [`duplicate`].
 pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<Folders, OpenError> {
     let (copy, _locked) = duplicate_data(from, to)?;
     if let Some(MarkerFile { identity, log: Some(at), .. }) = MarkerFile::read(&copy)?
@@ -66,7 +67,7 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<Folders, OpenErro
     {
         let machine = DataFolder::open(&copy, identity, DataFileCacheSizes::default())?.load()?;
         let applied = machine.as_ref().map_or(Position::ZERO, StateMachine::applied);
-        // A move may have been interrupted before these were gone.
+        // An interrupted WAL move may have left segments behind.
         remove_segments(&copy)?;
         Log::create(&copy, LogOptions::default(), identity, applied, Promise::default())?.close()?;
         MarkerFile { identity, born: true, log: None }.write(&copy)?;
@@ -87,7 +88,7 @@ pub fn duplicate_data_file(file: &Path, to: &Path) -> Result<Option<Machine>, Op
     Ok(directory.load()?)
 }
 
-/// Copies all but a log that is in a folder of its own, and keeps members out for as long as the second is there.
+/// Copies the data directory, without a separate WAL directory. No member can open the source while the returned lock is held.
 fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), OpenError> {
     let from = &Layout::of(from);
     let source = from.disk(Disk::real);
@@ -108,14 +109,14 @@ fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), Op
     Ok((copy, locked))
 }
 
-/// Whose log is in a folder, which may be one that only can be read.
+/// Reads the owner of a WAL directory, which may be read-only.
 fn owner(folder: &Path) -> Result<LogOwner, OpenError> {
     let text = fs::read(folder.join(LOG_MARKER)).map_err(fault(&Disk::real(folder), DiskOperation::Read, LOG_MARKER))?;
     let owner = std::str::from_utf8(&text).ok().and_then(LogOwner::parse);
     owner.ok_or_else(|| OpenError::BadMarker { file: folder.join(LOG_MARKER).display().to_string() })
 }
 
-/// Copies a log folder.
+/// Copies a separate WAL directory.
 fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
     let (source, copy) = (Disk::real(from), Disk::private_copy(to, from));
     let from = &Layout::of(from);
@@ -128,13 +129,13 @@ fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
     Ok(copy)
 }
 
-/// Keeps members from starting in a folder that is being copied. Needs no right to write there.
+/// Prevents a member from starting in the directory during the copy. Does not require write permission.
 fn lock_out(source: &Disk, from: &Layout) -> Result<Option<FileLock>, OpenError> {
-    // Without the file nobody runs there.
+    // A running member would have created the lock file.
     let Ok(lock) = File::open(from.path(LOCK)) else { return Ok(None) };
     match FileLock::shared(lock) {
         Err(TryLockError::WouldBlock) => Err(OpenError::InUse { folder: source.describe("") }),
-        // Where nothing can be locked, no member runs either.
+        // A member cannot run on a file system that does not support locks.
         Err(TryLockError::Error(_)) => Ok(None),
         Ok(lock) => Ok(Some(lock)),
     }

@@ -1,23 +1,26 @@
-//! The data file of an etcd member: its keyspace on disk, larger than memory.
+//! The data file, which stores an etcd member's keyspace on disk so that it can exceed memory.
 //!
 //! ```text
-//!   machine ── put ──▶ memory ── flush ──▶ data/keyspace.data      behind the log, in transactions
-//!           ◀─ get ── memory, or else ◀──  redb over checked pages
+//!   state machine ── put ──▶ memory ── flush ──▶ data/keyspace.data     transactional, lags the WAL
+//!                 ◀─ get ─── memory ◀── miss ─── redb over checksummed pages
 //! ```
 //!
-//! - [`DataValues`] is what the machine keeps its changes in: the newest in memory, the rest in the file;
-//! - [`FrozenValues`] is the same at one moment, for readers on other threads;
-//! - [`DataFile`] takes flushes ([`keyspace::FlushBatch`]), each one a transaction that holds the applied position with all that belongs to it,
-//!   and gives itself out as a snapshot for a peer ([`SnapshotStream`]);
-//! - [`DataFileExportReader`] is the file at one moment, for other formats;
-//! - [`DataFolder`] makes files of snapshots ([`SealedData`]), which [`SealedData::install`] puts into force;
-//! - [`crate::open_keyspace`] finds all of it again.
+//! - [`DataValues`] stores the state machine's changes: recent ones in memory, the rest in the file.
+//! - [`FrozenValues`] is a point-in-time view of those changes for readers on other threads.
+//! - [`DataFile`] commits each [`keyspace::FlushBatch`] and its applied position in one transaction, and streams snapshots to
+//!   peers ([`SnapshotStream`]).
+//! - [`DataFileExportReader`] is a point-in-time view of the file for export to other formats.
+//! - [`DataFileDir`] builds a data file from a snapshot ([`SealedData`]), and [`SealedData::install`] activates it.
+//! - [`crate::open_keyspace`] recovers the state at startup.
 //!
-//! Rules: a flush is written after the log has synced what it holds; the log is cut only below what a flush has made durable
-//! ([`storage::DurablePosition`]); every page is checked when it is read ([`pages`]), and damage is named and stops the member.
+//! # Invariants
 //!
-//! Nothing here has a thread or a clock. redb has neither; its caches are maps whose order follows from their keys, so that one thread
-//! that does the same does the same to the disk.
+//! - Changes are flushed only after their entries are synced to the WAL.
+//! - The WAL is compacted only up to the last durable flush ([`storage::DurablePosition`]).
+//! - Every page is verified on read ([`pages`]). Corruption is reported and stops the member.
+//!
+//! Neither this module nor redb uses threads or clocks, and the order of redb's caches depends only on their keys.
+//! Single-threaded use therefore produces deterministic disk operations.
 
 mod directory;
 mod error;
@@ -49,13 +52,13 @@ pub(crate) use directory::FOLDER;
 /// etcd's state machine over a data file.
 pub type Machine = keyspace::Keyspace<DataValues>;
 
-/// The memory limits of a data file. They may differ at each start.
+/// The memory limits of a data file. They may change between restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DataFileCacheSizes {
-    /// Bytes of pages that redb keeps. 5 MiB: the operating system keeps the rest.
+    /// Size of redb's page cache. Default: 5 MiB, because the OS caches the rest.
     pub cache_bytes: usize,
-    /// Bytes of changes that stay in memory once they are durable. 32 MiB: a read or a watcher's previous value that is not among them
-    /// costs a read of the file.
+    /// Maximum size of flushed changes kept in memory. A read or a watcher's previous-value lookup that misses them goes to the
+    /// file. Default: 32 MiB.
     pub memory_bytes: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Opens and creates a member's folder.
+//! Opens and creates a member's data directory.
 
 use crate::data;
 use crate::error::OpenError;
@@ -10,7 +10,7 @@ use consensus::{Append, Entry, Persist, Position, Promise, Ticket};
 use std::io;
 use storage::{Disk, DiskOperation, Fault, Identity, Lock, Log, LogOptions, fault, list_dir};
 
-/// A folder that this process has locked and in which there is no member yet.
+/// A locked data directory that does not contain a member yet.
 pub struct BlankFolder {
     disk: Disk,
     lock: Lock,
@@ -18,13 +18,13 @@ pub struct BlankFolder {
     home: LogLocation,
 }
 
-/// A folder that is locked, and known to be ours.
+/// A locked directory that has been checked for foreign data.
 pub(crate) enum BlankOrMemberFolder {
     Blank(BlankFolder),
     Member(LockedMemberFolders),
 }
 
-/// A member's locked folders, before their content is read.
+/// A member's locked directories, before recovery.
 pub(crate) struct LockedMemberFolders {
     pub(crate) disk: Disk,
     pub(crate) lock: Lock,
@@ -32,10 +32,10 @@ pub(crate) struct LockedMemberFolders {
     pub(crate) home: LogLocation,
 }
 
-/// Locks a member's folders and sees whose they are.
+/// Locks a member's directories and reads its identity.
 pub(crate) fn claim(folders: Folders, options: LogOptions) -> Result<BlankOrMemberFolder, OpenError> {
     let Folders { data: disk, log } = folders;
-    // Before the first file is put there: the folder may not be ours.
+    // Check before creating any file, because the directory may belong to another program.
     refuse_foreign(&disk)?;
     disk.create_dir("").map_err(fault(&disk, DiskOperation::Create, ""))?;
     let lock = lock(&disk)?;
@@ -46,7 +46,7 @@ pub(crate) fn claim(folders: Folders, options: LogOptions) -> Result<BlankOrMemb
             Ok(BlankOrMemberFolder::Member(LockedMemberFolders { disk, lock, identity, home }))
         }
         Some(MarkerFile { born: false, .. }) => {
-            // A crash interrupted the creation: nobody was told of this member yet.
+            // A crash interrupted creation. The member was never announced, so its files can be discarded.
             for folder in ["log", data::FOLDER] {
                 remove_files(&disk, folder)?;
             }
@@ -56,7 +56,7 @@ pub(crate) fn claim(folders: Folders, options: LogOptions) -> Result<BlankOrMemb
     }
 }
 
-/// Refuses a folder that holds something else than a member of Quorate, or nothing.
+/// Fails if the directory contains another system's data, or member data without a marker file.
 pub(crate) fn refuse_foreign(disk: &Disk) -> Result<(), OpenError> {
     let folder = || disk.describe("");
     let Some(names) = list_dir(disk, "")? else {
@@ -69,7 +69,7 @@ pub(crate) fn refuse_foreign(disk: &Disk) -> Result<(), OpenError> {
     if holds("version-2") {
         return Err(OpenError::Foreign { folder: folder(), owner: "ZooKeeper" });
     }
-    // Other files, `.gitkeep` or a configuration, are in nobody's way and stay as they are.
+    // Unrelated files, such as `.gitkeep` or a configuration file, are ignored.
     if holds(MARKER) {
         return Ok(());
     }
@@ -93,7 +93,8 @@ fn remove_files(disk: &Disk, folder: &str) -> Result<(), Fault> {
 }
 
 impl BlankFolder {
-    /// Makes what `furnish` makes, and the log, between the two times that the marker is written.
+    /// Creates a member: marks the directory as uninitialized, calls `populate`, creates the WAL, and marks the directory as
+    /// initialized.
     pub(crate) fn bear<E: From<Fault>>(
         self,
         identity: Identity,
@@ -102,12 +103,12 @@ impl BlankFolder {
         furnish: impl FnOnce(&Disk) -> Result<(), E>,
     ) -> Result<(Disk, Lock, Log), E> {
         let BlankFolder { disk, lock, options, home } = self;
-        // A bootstrapping member may have waited long for its peers. Meanwhile another process may have created a member here, or a part of one.
+        // During a long wait for peers at bootstrap, another process may have fully or partially created a member here.
         home.look_again(&disk)?;
         let taken = |why: String| fault(&disk, DiskOperation::Create, "")(io::Error::other(why));
         refuse_foreign(&disk).map_err(|error| taken(error.to_string()))?;
         if !matches!(MarkerFile::read(&disk), Ok(None | Some(MarkerFile { born: false, .. }))) {
-            return Err(taken("a member is there by now".to_owned()).into());
+            return Err(taken("another member was created there during startup".to_owned()).into());
         }
         let marker = |born| MarkerFile { identity, born, log: None };
         marker(false).write(&disk)?;

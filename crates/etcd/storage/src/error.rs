@@ -4,155 +4,158 @@ use crate::data::DataError;
 use crate::file_names::MARKER;
 use storage::{Fault, Identity, RecoveryError};
 
-/// Why a folder cannot be used.
+/// An error from opening a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The disk failed.
+    /// A disk operation failed.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// Another process has it.
+    /// Another process holds the directory lock.
     #[error("{folder} is in use by another process")]
     InUse {
-        /// The folder.
+        /// The directory's path.
         folder: String,
     },
-    /// Another system's data.
-    #[error("{folder} holds the data of {owner}; Quorate cannot read it yet")]
+    /// The directory contains another system's data.
+    #[error("{folder} contains {owner} data, which Quorate cannot read yet")]
     Foreign {
-        /// The folder.
+        /// The directory's path.
         folder: String,
         /// The other system.
         owner: &'static str,
     },
-    /// Something that a member keeps, and not the file that says which member.
-    #[error("{folder} holds `{name}`, but not the file `{MARKER}`, which says whose data that is")]
+    /// The directory contains member data but no marker file.
+    #[error("{folder} contains `{name}`, but the marker file `{MARKER}` that identifies the member is missing")]
     Unknown {
-        /// The folder.
+        /// The directory's path.
         folder: String,
-        /// What is in it.
+        /// The entry that indicates member data.
         name: String,
     },
-    /// The file that says whose data it is cannot be understood.
-    #[error("{file} is damaged")]
+    /// A marker file is corrupt.
+    #[error("{file} is corrupt")]
     BadMarker {
-        /// The file.
+        /// The file's path.
         file: String,
     },
-    /// Written by a later version.
-    #[error("{file} has format {found}; this version reads up to {known}")]
+    /// A file was written by a newer release.
+    #[error("{file} has format {found}, but this release supports formats up to {known}")]
     Version {
-        /// The file.
+        /// The file's path.
         file: String,
-        /// Its format.
+        /// The file's format version.
         found: u32,
-        /// The latest that is understood.
+        /// The highest supported format version.
         known: u32,
     },
-    /// The log is in a folder of its own, and none was given.
+    /// The member has a separate WAL directory, but none is configured.
     #[error(
-        "the log of {identity}, whose data is in {data}, is in a folder of its own, {log}: start it with --wal-dir={log}. A --wal-dir that \
-         leads to the data folder itself counts as none"
+        "{identity} (data directory {data}) has a separate WAL directory, {log}: start it with --wal-dir={log}. A --wal-dir \
+         that resolves to the data directory is ignored"
     )]
     LogApart {
         /// The member.
         identity: Identity,
-        /// Its data folder.
+        /// The data directory.
         data: String,
-        /// The log's.
+        /// The recorded WAL directory.
         log: String,
     },
-    /// The folder that should hold the log does not.
+    /// The configured WAL directory does not contain the member's current WAL.
     #[error(
-        "{given} holds {found}. The log that goes with the data of {identity} in {data} was in {log} at its last start: are the right disks \
-         mounted? Or does it lie beneath one that was mounted since? Of copies, only two that were made together, while the member was stopped, go together"
+        "{given} contains {found}. The WAL of {identity} (data directory {data}) was in {log} at its last start: check that \
+         the correct disks are mounted and that no later mount hides the WAL. Copies of the two directories match only if \
+         they were made together while the member was stopped"
     )]
     LogGone {
         /// The member.
         identity: Identity,
-        /// Its data folder.
+        /// The data directory.
         data: String,
-        /// Where the log was.
+        /// The recorded WAL directory.
         log: String,
-        /// The folder that was given.
+        /// The configured WAL directory.
         given: String,
-        /// What is there.
+        /// A description of the configured directory's contents.
         found: String,
     },
-    /// A copy of a data folder would write into the log of the original.
+    /// A copy of a data directory is configured with the original's WAL directory.
     #[error(
-        "{folder} holds the log of the data in {other}, of which {data} is a copy: copy the log folder, too, and give the copy, or put {other} aside"
+        "{folder} is the WAL directory of {other}, and {data} is a copy of that data directory: pass a copy of the WAL \
+         directory as --wal-dir, or move {other} away"
     )]
     LogShared {
-        /// The log folder.
+        /// The WAL directory.
         folder: String,
-        /// The copy.
+        /// The copied data directory.
         data: String,
-        /// The original.
+        /// The original data directory.
         other: String,
     },
-    /// A copy of a data folder, without the log that goes with it.
+    /// A copy of a data directory was provided without the matching WAL directory.
     #[error(
-        "the log that goes with the data of {identity} in {data} was in {log}, and no copy of that from the same time was given"
+        "the WAL of {identity} (data directory {data}) was in {log}, but no copy of it from the same point in time was \
+         provided"
     )]
     LogLeftOut {
         /// The member.
         identity: Identity,
-        /// The copy.
+        /// The copied data directory.
         data: String,
-        /// Where the log was.
+        /// The recorded WAL directory.
         log: String,
     },
-    /// A log that is to come to a folder finds another one there.
-    #[error("{folder} holds {owner}; give each member a --wal-dir of its own, which is empty at first")]
+    /// A newly configured WAL directory already belongs to another data directory.
+    #[error("{folder} contains {owner}; each member needs its own, initially empty --wal-dir")]
     LogFolderTaken {
-        /// The folder.
+        /// The WAL directory.
         folder: String,
-        /// Whose log is in it.
+        /// A description of the existing WAL.
         owner: String,
     },
-    /// A log that is to come to a folder finds there the one that belongs to its own data folder, which does not know of it.
+    /// The WAL directory refers to this data directory, but the data directory has no record of that WAL.
     #[error(
-        "{folder} holds {owner}; but what is there now does not know of that log: is the right disk mounted there? If so, and nobody misses \
-         that log, put {folder} aside or give an empty one"
+        "{folder} contains {owner}, but the data directory has no record of that WAL: check that the correct data disk is \
+         mounted. If it is, and the WAL is no longer needed, move {folder} away or pass an empty --wal-dir"
     )]
     DataGone {
-        /// The folder.
+        /// The WAL directory.
         folder: String,
-        /// Whose log is in it, and where its data was.
+        /// A description of the existing WAL.
         owner: String,
     },
-    /// A log that is to come to a folder finds something there.
-    #[error("{folder} holds `{name}`; give the log a --wal-dir of its own, which is empty at first")]
+    /// A newly configured WAL directory contains other files.
+    #[error("{folder} contains `{name}`; --wal-dir must be a dedicated, initially empty directory")]
     LogFolderNotEmpty {
-        /// The folder.
+        /// The WAL directory.
         folder: String,
-        /// What is in it.
+        /// The unexpected entry.
         name: String,
     },
-    /// The log cannot be used.
+    /// WAL recovery failed.
     #[error(transparent)]
     Log(#[from] RecoveryError),
-    /// The data file cannot be used.
+    /// Loading the data file failed.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// The log ends, or goes on otherwise, before an entry that it held when the data file was written. Members and clients may have
-    /// been told of more that is gone.
+    /// The WAL ends or diverges before the data file's applied entry. Later entries that were acknowledged to peers or clients
+    /// may be lost.
     #[error(
-        "the data file holds what entry {data} of the log did, but the log does not hold that entry (its last is {last}): what was \
-         synced there is lost"
+        "the data file has applied index {data}, but the WAL does not contain that entry (last index {last}): synced WAL \
+         entries were lost"
     )]
     Lost {
         /// Index of the log's last entry.
         last: u64,
-        /// Index of the last entry whose effect is in the data file.
+        /// The data file's applied index.
         data: u64,
     },
-    /// Entries are missing between the data file and the log's beginning.
-    #[error("the log begins after entry {base}, but the data ends at entry {snapshot}")]
+    /// Entries are missing between the data file and the start of the WAL.
+    #[error("entries are missing: the WAL starts after index {base}, but the data file ends at index {snapshot}")]
     Gap {
         /// Index of the entry before the log's first.
         base: u64,
-        /// Index of the last entry whose effect is in the data; 0 if there is none.
+        /// The data file's applied index, or 0 if there is no data file.
         snapshot: u64,
     },
 }

@@ -48,28 +48,28 @@ pub enum Contents {
 /// A data directory on which a member must not start.
 #[derive(Debug, thiserror::Error)]
 pub enum LayoutError {
-    /// It holds the data of two members.
+    /// The directory contains the data of two members.
     #[error(
-        "{} holds two members' data: that of an earlier Quorate release (quorate, births, log, data, journal), and other data in `member`. \
-         Move the one that you do not need out of the directory",
+        "{} contains data of two members: files of an earlier Quorate release (quorate, births, log, data, journal) and \
+         other data in `member`. Move the data that you do not need out of the directory",
         .0.display()
     )]
     Ambiguous(PathBuf),
-    /// It was restored from a backup of `member` in format 2.
+    /// The directory was restored from a format 2 backup of only `member`.
     #[error(
         "{}/member is a file and holds no data: earlier Quorate releases kept their data beside it. Restore the whole data directory or a \
          snapshot, or delete the file to start an empty member",
         .0.display()
     )]
     PlaceholderOnly(PathBuf),
-    /// It holds only a part of a member's data.
+    /// The directory contains only part of a member's data.
     #[error(
         "{} is part of a member's data, but the rest is missing. Restore the whole directory or a snapshot, or move it away to start an empty \
          member",
         .0.display()
     )]
     Incomplete(PathBuf),
-    /// It is a `member` directory.
+    /// The path is the `member` subdirectory rather than a data directory.
     #[error("{} is a `member` directory, not a data directory: name it `member` and pass its parent as --data-dir", .0.display())]
     MemberDirectory(PathBuf),
 }
@@ -131,7 +131,7 @@ impl Layout {
         Layout { data_dir: data_dir.to_owned(), root: data_dir.join(MEMBER), has_etcd_names: true }
     }
 
-    /// The layout that `directory` has: it is a data directory of any format, a copy of `member`, or a WAL directory.
+    /// Detects the layout of a data directory of any format, a copy of `member`, or a WAL directory.
     pub fn of(directory: &Path) -> Layout {
         if has_marker(&directory.join(MEMBER)) && !has_marker(directory) {
             return Layout::current(directory);
@@ -144,12 +144,12 @@ impl Layout {
         &self.root
     }
 
-    /// The real path of a file, by its name on a [`Disk`].
+    /// Resolves a [`Disk`] path to a real path.
     pub fn path(&self, name: &str) -> PathBuf {
         if self.has_etcd_names { self.root.join(etcd_name(name)) } else { self.root.join(name) }
     }
 
-    /// The member's disk. `open` makes a disk of [`Layout::root`].
+    /// Returns the member's disk. `open` creates the underlying disk at [`Layout::root`].
     pub fn disk(&self, open: impl FnOnce(&Path) -> Disk) -> Disk {
         let root = open(&self.root);
         if self.has_etcd_names { Disk::new(EtcdNames { root, data_dir: self.data_dir.clone() }) } else { root }
@@ -203,7 +203,7 @@ impl FileSystem for EtcdNames {
         self.root.lock(&etcd_name(path))
     }
 
-    /// Messages and WAL directories name a member by its data directory, in every format.
+    /// In every format, messages and WAL directories identify a member by its data directory.
     fn describe(&self, path: &str) -> String {
         if path.is_empty() { self.data_dir.display().to_string() } else { self.root.describe(&etcd_name(path)) }
     }

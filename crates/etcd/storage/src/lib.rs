@@ -9,17 +9,17 @@
 //!   journal, journal.old          recent events
 //! ```
 //!
-//! [`layout`] maps these names to paths in a data directory. The WAL may be in a separate directory ([`Folders`]).
+//! [`layout`] maps these names to paths in a data directory. The WAL may be in a separate directory ([`MemberDirs`]).
 //!
-//! [`open_keyspace`] recovers the directory and returns an [`OpenedMemberFolder`], whose parts the caller distributes: the
-//! [`storage::Log`] to the WAL thread, the [`Machine`] and its [`DataFile`] to the replica and the flusher, and the [`DataFolder`] to
-//! the snapshot receiver. This crate starts no threads, so the simulator runs the same code.
+//! [`open_keyspace`] recovers the directory and returns an [`OpenedMemberDir`], whose parts the caller distributes: the
+//! [`storage::Log`] to the WAL thread, the [`Machine`] and its [`DataFile`] to the replica and the flusher, and the
+//! [`DataFileDir`] to the snapshot receiver. This crate starts no threads, so the simulator runs the same code.
 //!
 //! # Invariants
 //!
 //! - The WAL is compacted only up to the [`storage::DurablePosition`] that [`DataFile::write`] returned.
-//! - A peer's snapshot is installed in this order: write, sync, rename, directory sync, WAL reset ([`SealedData::install`]). A crash
-//!   leaves the old state, or the next start completes the new one.
+//! - A peer's snapshot is installed in this order: write, sync, rename, directory sync, WAL reset ([`SealedData::install`]). A
+//!   crash leaves the old state, or the next start completes the new one.
 //! - A gap between the data file and the start of the WAL is an error.
 //! - Reads return the data that was written, or report corruption.
 

@@ -5,7 +5,7 @@ use crate::file_names::LOCK;
 use std::io;
 use storage::{Disk, DiskOperation, Lock, fault};
 
-/// Keeps other processes out of a folder.
+/// Takes the directory's exclusive lock.
 pub(crate) fn lock(disk: &Disk) -> Result<Lock, OpenError> {
     match disk.lock(LOCK) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(OpenError::InUse { folder: disk.describe("") }),

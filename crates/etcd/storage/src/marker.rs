@@ -1,4 +1,4 @@
-//! The marker file: it names the owner of a data folder and the location of the log.
+//! The marker file, which records the owner of a data directory and the location of its WAL.
 //!
 //! ```text
 //!   quorate data folder, format 1
@@ -7,15 +7,15 @@
 //!   checksum 1f2e3d4c
 //! ```
 //!
-//! It is written twice when a member is created: *unborn* before anything else is in the folder, *member* after everything is durable. So the remains
-//! of a crash in between can be distinguished from a member whose log is gone.
+//! Creating a member writes the marker twice: with state `unborn` before any other data, and with state `member` once everything
+//! is durable. This distinguishes an interrupted creation from a member that has lost its WAL.
 //!
-//! A log that is in a folder of its own ([`crate::wal_directory`]) is named in one more line, of which earlier versions know nothing:
+//! A separate WAL directory ([`crate::wal_directory`]) adds a line that earlier releases do not support:
 //!
 //! ```text
 //!   quorate data folder, format 2
 //!   …
-//!   log apart 1f2e3d4c5b6a7988 /fast/m1           or: moving, moved; with two numbers while one follows the other
+//!   log apart 1f2e3d4c5b6a7988 /fast/m1           or: moving, moved; two ids while the id is being rotated
 //! ```
 
 use crate::error::OpenError;
@@ -28,39 +28,39 @@ pub(crate) const UNFINISHED: &str = "quorate.tmp";
 
 const FORMAT: u32 = 2;
 const TITLE: &str = "quorate data folder, format ";
-/// More than the longest path takes, or the births of a thousand members.
+/// Maximum file size: enough for the longest path, or for the data directory ids of a thousand members.
 const BYTES_MAX: usize = 64 << 10;
 
 /// The content of the marker file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct MarkerFile {
-    /// Whose data it is.
+    /// The member that owns the directory.
     pub(crate) identity: Identity,
-    /// Whether the member came to be.
+    /// Whether member creation completed.
     pub(crate) born: bool,
-    /// The folder for its log alone, if it was ever given one.
+    /// The separate WAL directory, if one was ever configured.
     pub(crate) log: Option<RecordedLogFolder>,
 }
 
-/// A folder for the log alone.
+/// The marker file's record of a separate WAL directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct RecordedLogFolder {
-    /// How far the log has come there.
+    /// Progress of the move to this directory.
     pub(crate) stage: LogMoveStage,
-    /// The folder has one of these. No other one is accepted.
+    /// The accepted ids of the WAL directory.
     pub(crate) numbers: Vec<u64>,
-    /// For people: where it was last.
+    /// The last known path, shown in error messages.
     pub(crate) folder: String,
 }
 
-/// The stage of a move of the log. It decides which copy is valid.
+/// The stage of a move to a separate WAL directory. It determines which copy is authoritative.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LogMoveStage {
-    /// The one beside the data. What is in the other folder is a copy that may not be whole.
+    /// The WAL in the data directory is authoritative. The new copy may be incomplete.
     Moving,
-    /// The one in the other folder. What is beside the data is still to go.
+    /// The new copy is authoritative. The old one awaits removal.
     Moved,
-    /// The one in the other folder.
+    /// The move is complete.
     Apart,
 }
 
@@ -70,7 +70,7 @@ impl MarkerFile {
         read(disk, MARKER, TITLE, FORMAT, MarkerFile::parse)
     }
 
-    /// Writes the file, durably, in place of what it said before.
+    /// Atomically and durably replaces the file.
     pub(crate) fn write(&self, disk: &Disk) -> Result<(), Fault> {
         replace_file(disk, UNFINISHED, MARKER, self.text().as_bytes())
     }
@@ -83,7 +83,7 @@ impl MarkerFile {
     }
 
     fn parse(text: &str) -> Option<MarkerFile> {
-        // A path may hold line breaks.
+        // A path may contain newlines.
         let (said, _) = text.rsplit_once("checksum ")?;
         let mut lines = said.splitn(4, '\n').skip(1);
         let identity = u128::from_str_radix(lines.next()?.strip_prefix("identity ")?, 16).ok()?;
@@ -93,7 +93,7 @@ impl MarkerFile {
             line => Some(RecordedLogFolder::parse(line.strip_suffix('\n')?)?),
         };
         let marker = MarkerFile { identity: Identity(identity.to_be_bytes()), born, log };
-        // What it would say, checksum and all, is what it says.
+        // Re-encoding verifies both the format and the checksum.
         (marker.text() == text).then_some(marker)
     }
 }
@@ -124,14 +124,14 @@ impl RecordedLogFolder {
     }
 }
 
-/// A text with its checksum.
+/// Appends the checksum line.
 pub(crate) fn sealed(mut text: String) -> String {
     let checksum = crc32c::crc32c(text.as_bytes());
-    writeln!(text, "checksum {checksum:08x}").expect("a String takes everything");
+    writeln!(text, "checksum {checksum:08x}").expect("writing to a String cannot fail");
     text
 }
 
-/// Reads a file that begins with `title` and its format, if there is one.
+/// Reads and parses a file that starts with `title` and a format version. Returns `None` if it does not exist.
 pub(crate) fn read<T>(
     disk: &Disk,
     name: &str,

@@ -1,4 +1,4 @@
-//! The folder of a member that keeps its keyspace in a data file.
+//! Opens, recovers and initializes a member's WAL and data file.
 
 use crate::data::{DataError, DataFileCacheSizes, DataFolder, Machine, ReceiveError};
 use crate::directory::{BlankFolder, BlankOrMemberFolder, LockedMemberFolders, claim};
@@ -9,38 +9,38 @@ use consensus::{Entry, Position, Promise, StateMachine};
 use journal::Journal;
 use storage::{Identity, Lock, Log, LogOptions, RecoveredLogMetadata};
 
-/// The result of opening a folder: blank, or a member's store.
+/// The result of opening a data directory.
 pub enum BlankOrKeyspaceFolder {
-    /// No member yet.
+    /// The directory does not contain a member yet.
     Blank(BlankFolder),
-    /// A member.
+    /// An existing member, after recovery.
     Member(Box<OpenedMemberFolder>),
 }
 
-/// The parts of an opened member's folder, for the caller to distribute.
+/// The components of an open data directory, for the caller to distribute.
 pub struct OpenedMemberFolder {
-    /// Whose data it is.
+    /// The member that owns the directory.
     pub identity: Identity,
-    /// What was found in the log.
+    /// The state recovered from the WAL.
     pub recovered: RecoveredLogMetadata,
-    /// The log itself, for the thread that writes.
+    /// The WAL, for the writer thread.
     pub log: Log,
-    /// The machine that the data file holds; entries after it are in the log.
+    /// The state machine loaded from the data file. Later entries are in the WAL.
     pub machine: Machine,
-    /// Where peers' snapshots become data files.
+    /// Receives snapshots from peers.
     pub folder: DataFolder,
-    /// Where decisions are noted.
+    /// The event journal.
     pub journal: Journal,
-    /// Keeps other processes out until it is dropped.
+    /// The directory lock, held until dropped.
     pub lock: Lock,
 }
 
-/// Locks a member's folders (which need not exist yet) and reads what they hold; completes what a crash interrupted. A log
-/// that is beside the data moves to a folder that is given for it.
+/// Locks a member's directories, creating them if necessary, and runs crash recovery. If a separate WAL directory is newly
+/// configured, moves the WAL there.
 ///
 /// # Errors
 ///
-/// Nothing was changed in a folder that is refused, except that a torn tail of the log may have been cut.
+/// A rejected directory is not modified, except that a torn WAL tail may have been truncated.
 pub fn open_keyspace(
     folders: impl Into<Folders>,
     options: LogOptions,
@@ -65,7 +65,7 @@ fn reopen(
     let loaded = folder.load()?;
     let applied = loaded.as_ref().map_or(Position::ZERO, StateMachine::applied);
     if !log.holds(applied) {
-        // A crash may have come between publishing a peer's snapshot and beginning the log anew.
+        // The member may have crashed between publishing a peer's snapshot and resetting the WAL.
         if applied.index <= log.base().index {
             return Err(OpenError::Gap { base: log.base().index, snapshot: applied.index });
         }
@@ -85,14 +85,14 @@ fn reopen(
     Ok(OpenedMemberFolder { identity, recovered: log.contents(), log, machine, folder, journal, lock })
 }
 
-/// Whether a machine holds what its log need not know of: a peer's snapshot, and nothing after it. What a flush wrote was synced in
-/// the log before.
+/// Whether the data file is a received snapshot with no later flush. Only then may it be ahead of the WAL, because flushes follow
+/// WAL syncs.
 fn came_from_elsewhere(machine: Option<&Machine>) -> Result<bool, DataError> {
     machine.map_or(Ok(false), |machine| machine.values().file().is_received())
 }
 
 impl BlankFolder {
-    /// Makes a member here that keeps its keyspace in a data file.
+    /// Creates a member with an empty keyspace.
     pub fn create_keyspace(
         self,
         identity: Identity,
@@ -109,12 +109,12 @@ impl BlankFolder {
         })?;
         let (disk, lock, log) = made;
         let journal = Journal::open(&disk)?;
-        let machine = machine.expect("it was made before the log");
-        let folder = folder.expect("it was made before the log");
+        let machine = machine.expect("set by the populate callback");
+        let folder = folder.expect("set by the populate callback");
         Ok(OpenedMemberFolder { identity, recovered: log.contents(), log, machine, folder, journal, lock })
     }
 
-    /// Makes a member here that begins with what a snapshot holds, from its pieces; its log goes on after that. Durable when it returns.
+    /// Durably creates a member from snapshot chunks. Its WAL starts after the snapshot.
     pub fn restore_keyspace(
         self,
         identity: Identity,
@@ -127,8 +127,9 @@ impl BlankFolder {
         Ok(machine)
     }
 
-    /// Makes a member here that takes over from another program: it begins with what a snapshot holds, and its log after `base`. That is durable when
-    /// it returns. The caller must write the entries after `base`, at least up to the snapshot's last, before the folder is opened.
+    /// Durably creates a member that is migrated from another implementation, from snapshot chunks and with a WAL that starts
+    /// after `base`. Before the directory is opened, the caller must append the entries after `base`, at least through the
+    /// snapshot's position.
     pub fn take_over_keyspace(
         self,
         identity: Identity,
@@ -153,7 +154,7 @@ impl BlankFolder {
             machine = Some(DataFolder::open(disk, identity, options)?.receive("restored", chunks)?.publish()?);
             Ok::<(), ReceiveError>(())
         })?;
-        let machine = machine.expect("it was made before the log");
+        let machine = machine.expect("set by the populate callback");
         log.reset_to(base.unwrap_or(machine.applied()))?;
         Ok((machine, log))
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 use storage::make_private;
 
-/// A member's folder that is accessible to users other than its owner.
+/// A data directory that is accessible to users other than its owner.
 #[derive(Debug)]
 pub struct LoosePermissions {
     folder: PathBuf,
@@ -20,14 +20,14 @@ impl fmt::Display for LoosePermissions {
         let folder = folder.display();
         write!(
             f,
-            "other users of this machine may look into {folder}, where every key and value is: it has mode {mode:o}, should have 700, and \
-             this process may not change that ({why}); let its owner run: chmod 700 {folder}"
+            "{folder} contains all keys and values but is accessible to other users: its mode is {mode:o} and could not be \
+             changed to 700 ({why}); as its owner, run: chmod 700 {folder}"
         )
     }
 }
 
-/// Takes a member's folder, and all that it keeps there, from everybody but the owner: an earlier version left that to the umask. What cannot
-/// be changed within a folder that is private does no harm. Other people's files stay as they are.
+/// Restricts a data directory and the member's files to their owner; earlier releases relied on the umask. Failures on individual
+/// files are ignored, because a private directory protects them. Unrelated files are not changed.
 pub fn keep_private(folder: &Path) -> Result<(), LoosePermissions> {
     if let Ok(entries) = fs::read_dir(folder) {
         let ours = entries.flatten().filter(|entry| is_kept(&entry.file_name().to_string_lossy()));
@@ -44,7 +44,7 @@ pub fn keep_private(folder: &Path) -> Result<(), LoosePermissions> {
     })
 }
 
-/// Whether a member writes a file of this name: `journal`, and `journal.old`.
+/// Whether `name` is one of the member's files. Extensions are ignored, so `journal.old` matches `journal`.
 fn is_kept(name: &str) -> bool {
     let name = name.split_once('.').map_or(name, |(name, _)| name);
     KEPT.contains(&name) || [MARKER, LOCK, "wal", "snap"].contains(&name)
@@ -56,22 +56,22 @@ mod tests {
     use std::fs::Permissions;
 
     fn mode(path: &Path) -> u32 {
-        fs::metadata(path).expect("the path exists").permissions().mode() & 0o7777
+        fs::metadata(path).expect("stat").permissions().mode() & 0o7777
     }
 
     #[test]
     fn what_was_open_to_others_is_closed() {
-        let root = tempfile::tempdir().expect("a temporary folder");
+        let root = tempfile::tempdir().expect("create temp dir");
         let folder = root.path().join("member");
-        fs::create_dir_all(folder.join("log")).expect("folders");
+        fs::create_dir_all(folder.join("log")).expect("create directories");
         for file in ["quorate", "log/1.log"] {
-            fs::write(folder.join(file), "x").expect("a file");
-            fs::set_permissions(folder.join(file), Permissions::from_mode(0o644)).expect("its mode");
+            fs::write(folder.join(file), "x").expect("write file");
+            fs::set_permissions(folder.join(file), Permissions::from_mode(0o644)).expect("chmod");
         }
         for open in [&folder, &folder.join("log")] {
-            fs::set_permissions(open, Permissions::from_mode(0o755)).expect("its mode");
+            fs::set_permissions(open, Permissions::from_mode(0o755)).expect("chmod");
         }
-        keep_private(&folder).expect("its owner may");
+        keep_private(&folder).expect("restrict permissions");
         assert_eq!(["", "log", "quorate", "log/1.log"].map(|path| mode(&folder.join(path))), [0o700, 0o700, 0o600, 0o600]);
     }
 }

@@ -1,32 +1,34 @@
-//! A log in a folder of its own, on another disk than the data: what etcd calls `--wal-dir`.
+//! Support for a separate WAL directory on another disk (etcd's `--wal-dir`).
 //!
 //! ```text
-//!   log folder/
-//!     quorate-log                       whose log this is, and its number ([`owner`])
-//!     lock                              held by the process that has the log open
-//!     log/0000000000000001.log …        the log
+//!   <wal-dir>/
+//!     quorate-log                       the WAL's owner and the directory's id ([`owner`])
+//!     lock                              held by the process that has the WAL open
+//!     log/0000000000000001.log …        the segments
 //! ```
 //!
-//! Which log belongs to a data folder says the marker there, by number, and nothing else: a log folder that is not there, is empty or has another
-//! number never makes a log begin anew. The number is a new one at each start, before anything is promised or acknowledged. So a copy of either folder
-//! from before that start, or a disk that was mounted there before, does not go with the other any more. Two copies that were made together do.
+//! The data directory's marker identifies its WAL directory solely by id. A missing, empty or mismatched WAL directory is an
+//! error and never causes a new WAL to be created. The id is rotated at each start, before the member votes or acknowledges
+//! anything. An older copy of either directory, or a previously mounted disk, therefore no longer matches the other directory.
+//! Two copies made together still match.
 //!
-//! A member is made with its log beside the data. Once it is whole, the log moves, as it does when an old member is given a log folder:
+//! A new member is created with its WAL in the data directory. The WAL then moves, just as when `--wal-dir` is added to an
+//! existing member:
 //!
 //! ```text
-//!   data folder               log folder
-//!   log                       empty
-//!   log, moving to a          empty
-//!   log, moving to a          a, a part of the log       after a crash the copy is begun anew, or forgotten if no log folder is given
-//!   log, moved to a or b      a, the log                 from here on this one counts
-//!   log, moved to a or b      b, the log                 and no copy of the data folder takes it for one that may be begun anew
-//!        apart in b           b, the log
-//!        apart in b or c      b, the log                 the next start
-//!        apart in b or c      c, the log
-//!        apart in c           c, the log                 now it may be written to
+//!   data directory            WAL directory
+//!   WAL                       empty
+//!   WAL, moving, id a         empty
+//!   WAL, moving, id a         id a, partial WAL     after a crash the copy restarts, or is abandoned without --wal-dir
+//!   WAL, moved, id a or b     id a, WAL             the new copy is authoritative from here on
+//!   WAL, moved, id a or b     id b, WAL             an old copy of the data directory can no longer overwrite it
+//!        separate, id b       id b, WAL
+//!        separate, id b or c  id b, WAL             the next start
+//!        separate, id b or c  id c, WAL
+//!        separate, id c       id c, WAL             the WAL may now be written
 //! ```
 //!
-//! Each line is durable before the next one begins.
+//! Each step is durable before the next begins.
 
 mod owner;
 
@@ -39,12 +41,12 @@ use storage::{Disk, DiskOperation, Fault, Identity, Lock, Log, LogOptions, Recov
 
 pub(crate) use owner::LogOwner;
 
-/// The folders of a member.
+/// The configured directories of a member.
 #[derive(Debug)]
 pub struct Folders {
-    /// Where all is that is not said to be elsewhere.
+    /// The data directory.
     pub data: Disk,
-    /// Where the log is to be, if apart from the data.
+    /// The separate WAL directory, if any.
     pub log: Option<ConfiguredLogFolder>,
 }
 
@@ -54,36 +56,36 @@ impl From<Disk> for Folders {
     }
 }
 
-/// A folder for the log of one member.
+/// A separate WAL directory, dedicated to one member.
 #[derive(Debug)]
 pub struct ConfiguredLogFolder {
-    /// The folder, which need not exist before the log is there.
+    /// The directory, which need not exist before its first use.
     pub disk: Disk,
-    /// Draws a number that was never drawn before.
+    /// Generates a unique WAL directory id.
     pub draw: fn() -> u64,
 }
 
-/// The location of a member's log: in the data folder, or in its own folder.
+/// The location of a member's WAL: the data directory or a separate directory.
 pub(crate) struct LogLocation {
-    /// Which data folder this process has locked.
+    /// Inode of the locked data directory.
     data: String,
     apart: Option<LockedLogFolder>,
 }
 
-/// A log folder that this process has locked.
+/// A separate WAL directory that this process has locked.
 struct LockedLogFolder {
     disk: Disk,
     lock: Lock,
-    /// Which folder that is.
+    /// Inode of the locked directory.
     inode: String,
     draw: fn() -> u64,
-    /// The folder's number, if it has one yet.
+    /// The directory's id, if assigned.
     number: Option<u64>,
     stage: LogMoveStage,
 }
 
 impl LogLocation {
-    /// Locks the log folder that is given to whom `marker` names: the one in which its log is, or one in which nothing is yet.
+    /// Validates and locks the configured WAL directory. It must be unused or contain the WAL that `marker` refers to.
     pub(crate) fn of(
         data: &Disk,
         marker: Option<&MarkerFile>,
@@ -101,12 +103,12 @@ impl LogLocation {
             Some((identity, at)) => find(data, &disk, identity, at).map(Some),
             None => refuse_taken(data, &disk, place.map_or(&[], |(_, to)| &to.numbers)),
         };
-        // Before the first file is put there: the folder may not be ours.
+        // Check before creating any file, because the directory may have another owner.
         look()?;
         disk.create_dir("").map_err(fault(&disk, DiskOperation::Create, ""))?;
         let lock = lock(&disk)?;
-        // Check again: another process may have been quicker. Sync first: a number that a dead process left unsynced may change after a power
-        // failure.
+        // Recheck under the lock, in case another process won the race. Sync first: an id that a crashed process left unsynced
+        // could revert after a power failure.
         disk.sync_dir("").map_err(fault(&disk, DiskOperation::Sync, ""))?;
         let number = look()?;
         let stage = there.map_or(LogMoveStage::Moving, |(_, at)| at.stage);
@@ -114,28 +116,30 @@ impl LogLocation {
         Ok(LogLocation { apart: Some(LockedLogFolder { disk, lock, inode, draw, number, stage }), ..home })
     }
 
-    /// Refuses folders that are not those that were locked. A founder may have waited long for the others, and disks may have been mounted since.
+    /// Verifies that the paths still refer to the locked directories. A disk may have been mounted while a bootstrapping member
+    /// waited for its peers.
     pub(crate) fn look_again(&self, data: &Disk) -> Result<(), Fault> {
         refuse_covered(data, &self.data)?;
         self.apart.as_ref().map_or(Ok(()), |apart| refuse_covered(&apart.disk, &apart.inode))
     }
 
-    /// Opens the log where it is.
+    /// Opens the authoritative copy of the WAL.
     pub(crate) fn open(&self, data: &Disk, options: LogOptions, identity: Identity) -> Result<Log, RecoveryError> {
         let there = self.apart.as_ref().filter(|apart| apart.stage != LogMoveStage::Moving);
         Log::open(there.map_or(data, |apart| &apart.disk), options, identity)
     }
 
-    /// Brings the log of a member that is whole to where it is to be. Only then may anything be promised or acknowledged.
+    /// Completes any move of an initialized member's WAL and rotates the id. The member must not vote or acknowledge anything
+    /// before this returns.
     pub(crate) fn settle(self, data: &Disk, mut log: Log) -> Result<Log, Fault> {
         let Some(mut apart) = self.apart else { return Ok(log) };
         let identity = log.identity();
         refuse_covered(&apart.disk, &apart.inode)?;
         if apart.stage == LogMoveStage::Moving {
-            // Another process may have put files there since.
+            // Another process may have added files since the last check.
             let taken = |error: OpenError| fault(&apart.disk, DiskOperation::Write, "")(io::Error::other(error.to_string()));
             refuse_taken(data, &apart.disk, apart.number.as_slice()).map_err(taken)?;
-            // First of all, for they may have filled the disk.
+            // Remove a partial copy first, because it may have filled the disk.
             remove_segments(&apart.disk)?;
             apart.renumber(data, identity)?;
             log = log.copied_to(&apart.disk)?;
@@ -152,7 +156,7 @@ impl LogLocation {
 }
 
 impl LockedLogFolder {
-    /// Gives the folder a new number, of which the data folder knows first.
+    /// Assigns a new id, recording it in the data directory first.
     fn renumber(&mut self, data: &Disk, identity: Identity) -> Result<u64, Fault> {
         let number = (self.draw)();
         self.say(data, identity, self.number.into_iter().chain([number]).collect())?;
@@ -161,14 +165,14 @@ impl LockedLogFolder {
         Ok(number)
     }
 
-    /// Says in the data folder where the log is.
+    /// Records the WAL's location in the data directory's marker.
     fn say(&self, data: &Disk, identity: Identity, numbers: Vec<u64>) -> Result<(), Fault> {
         let log = RecordedLogFolder { stage: self.stage, numbers, folder: self.disk.describe("") };
         MarkerFile { identity, born: true, log: Some(log) }.write(data)
     }
 }
 
-/// Refuses every folder but the one in which the log is. Returns its number.
+/// Verifies that `disk` contains the member's current WAL, and returns the directory's id.
 fn find(data: &Disk, disk: &Disk, identity: Identity, at: &RecordedLogFolder) -> Result<u64, OpenError> {
     let found = match LogOwner::read(disk)? {
         Some(owner) if at.goes_with(identity, &owner) => {
@@ -178,15 +182,15 @@ fn find(data: &Disk, disk: &Disk, identity: Identity, at: &RecordedLogFolder) ->
                 Ok(owner.number)
             };
         }
-        Some(owner) if owner.identity == identity => format!("{owner}, from before or after another start"),
+        Some(owner) if owner.identity == identity => format!("{owner} from an earlier or later run"),
         Some(owner) => owner.to_string(),
-        None => "no log".to_owned(),
+        None => "no WAL".to_owned(),
     };
     let (data, given) = (data.describe(""), disk.describe(""));
     Err(OpenError::LogGone { identity, data, log: at.folder.clone(), given, found })
 }
 
-/// Whether the data folder that had this log at the last start is still there, is another one than `data`, and goes by this very log: then `data` is a copy.
+/// Whether `data` is a copy: a different data directory used this WAL at the last start, still exists, and still refers to it.
 fn is_shared(data: &Disk, disk: &Disk, owner: &LogOwner) -> bool {
     let Some(original) = data.other(&owner.data) else { return false };
     let is_one = |one: &Disk, other: &Disk| one.inode("").is_ok_and(|inode| other.inode("").is_ok_and(|found| found == inode));
@@ -197,8 +201,8 @@ fn is_shared(data: &Disk, disk: &Disk, owner: &LogOwner) -> bool {
     goes_by_it && !is_one(&original, data)
 }
 
-/// Refuses a folder that holds a log, or any other files that the operator may need. The exception is a part of this same log that an earlier start
-/// left under one of the numbers in `begun`: then that number is returned.
+/// Fails if the directory contains a WAL or other files that the operator may need. A partial copy from an interrupted move is
+/// accepted if its id is in `own_ids`; that id is returned.
 fn refuse_taken(data: &Disk, disk: &Disk, begun: &[u64]) -> Result<Option<u64>, OpenError> {
     let owner = LogOwner::read(disk)?;
     if let Some(owner) = owner.as_ref().filter(|owner| !begun.contains(&owner.number)) {
@@ -211,7 +215,7 @@ fn refuse_taken(data: &Disk, disk: &Disk, begun: &[u64]) -> Result<Option<u64>, 
     }
     for name in list_dir(disk, "")?.unwrap_or_default() {
         let harmless = match name.as_str() {
-            // An earlier start may have left these, and a fresh file system has the last.
+            // Left by an earlier start or, for `lost+found`, by mkfs.
             LOCK | LOG_MARKER | owner::UNFINISHED | "lost+found" => true,
             "log" if owner.is_some() => !is_one_log(data, disk)?,
             "log" => list_dir(disk, "log")?.is_none_or(|names| names.is_empty()),
@@ -224,22 +228,22 @@ fn refuse_taken(data: &Disk, disk: &Disk, begun: &[u64]) -> Result<Option<u64>, 
     Ok(owner.map(|owner| owner.number))
 }
 
-/// What tells the folder from others that its path may lead to later.
+/// Identifies the directory, to detect if its path later resolves to a different one.
 fn inode(disk: &Disk) -> Result<String, Fault> {
     disk.inode("").map_err(fault(disk, DiskOperation::Read, ""))
 }
 
-/// Refuses a folder on which another one was mounted since it was locked: nobody is kept out of that one.
+/// Fails if another directory was mounted over the locked one, because the lock does not protect the new directory.
 fn refuse_covered(disk: &Disk, locked: &str) -> Result<(), Fault> {
     if inode(disk)? == locked {
         return Ok(());
     }
     let why =
-        "another folder is there than when this start began, as if a disk was mounted on it; if it is the right one, start again";
+        "the directory was replaced during startup, possibly by a mount; if the new directory is correct, restart the member";
     Err(fault(disk, DiskOperation::Write, "")(io::Error::other(why)))
 }
 
-/// Whether what is called `log` in both folders is one folder, by a link or a mount.
+/// Whether both `log` subdirectories are the same directory, through a symlink or mount.
 fn is_one_log(data: &Disk, disk: &Disk) -> Result<bool, Fault> {
     let inode = |disk: &Disk| match disk.inode("log") {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -1,4 +1,4 @@
-//! The births that a member knows, on a disk that fails as disks do.
+//! Tests of the data directory id file under disk faults.
 
 use crate::memory::MemoryDisk;
 use consensus::{Birth, Births, Chance, NodeId};

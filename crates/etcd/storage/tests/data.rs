@@ -1,4 +1,4 @@
-//! A keyspace in a data file, on a disk that fails as disks do.
+//! Tests of the data file under disk faults.
 
 use crate::keys::{apply, command, everything};
 use crate::memory::MemoryDisk;
@@ -11,7 +11,7 @@ use etcd_storage::{
 use keyspace::{AnswerOrError, Command, Keyspace, MemoryValues, PageRequest, PutRequest, ReadValues, ValueStore};
 use std::collections::BTreeMap;
 
-/// Little enough that most reads miss memory.
+/// Small enough that most reads miss the cache.
 const LITTLE: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 
 fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberFolder> {
@@ -23,17 +23,17 @@ fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberFolder> {
 }
 
 fn reopen(disk: &MemoryDisk) -> OpenedMemberFolder {
-    blank_or_member(disk).expect("there is a member")
+    blank_or_member(disk).expect("member exists")
 }
 
 fn found(disk: &MemoryDisk) -> Result<OpenedMemberFolder, DataError> {
     match open_keyspace(disk.disk(), SMALL, LITTLE) {
         Ok(BlankOrKeyspaceFolder::Blank(blank)) => blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE),
-        _ => panic!("there is something"),
+        _ => panic!("expected a blank directory"),
     }
 }
 
-/// The log of a member as long as its machine is old: the test keeps the commands itself.
+/// Extends the WAL to index `upto` with placeholder entries. The test keeps the real commands itself.
 fn log_entries(store: &mut OpenedMemberFolder, upto: u64) {
     let after = store.log.last();
     let entries = (after.index + 1..=upto)
@@ -44,7 +44,7 @@ fn log_entries(store: &mut OpenedMemberFolder, upto: u64) {
     store.log.sync().unwrap();
 }
 
-/// Hands over what changed and writes it; whether it is durable.
+/// Flushes the pending changes and returns whether they are durable.
 fn flush(machine: &mut Machine) -> bool {
     let flush = machine.flush();
     let written = machine.values().file().write(&flush).is_ok_and(|durable| durable.position() == flush.applied);
@@ -54,7 +54,7 @@ fn flush(machine: &mut Machine) -> bool {
     written
 }
 
-/// A machine in memory that everything is compared with, and what it was after each command.
+/// An in-memory reference state machine, with its query results after each command.
 struct Model {
     machine: Keyspace<MemoryValues>,
     commands: Vec<Command>,
@@ -77,15 +77,15 @@ impl Model {
         command
     }
 
-    /// Sees that a machine is what the model was, and becomes what it is.
+    /// Checks that `machine` matches the model at its applied index, and again after replaying the remaining commands.
     fn check<V: ValueStore>(&self, machine: &mut Keyspace<V>, at_least: u64) {
         let index = machine.applied().index;
-        assert!(index >= at_least, "what was durable at {at_least} is found at {index}");
-        assert_eq!(everything(machine), self.past[&index], "at {index}");
+        assert!(index >= at_least, "recovered index {index} is below durable index {at_least}");
+        assert_eq!(everything(machine), self.past[&index], "at index {index}");
         for command in &self.commands[index as usize..] {
             let _ = apply(machine, command.clone());
         }
-        assert_eq!(everything(machine), self.past[&(self.commands.len() as u64)], "from {index} on");
+        assert_eq!(everything(machine), self.past[&(self.commands.len() as u64)], "after replay from index {index}");
     }
 }
 
@@ -124,7 +124,7 @@ fn a_machine_over_a_file_answers_as_one_in_memory() {
 #[test]
 fn large_flushes_and_small_ones_follow_each_other() {
     let disk = MemoryDisk::new();
-    // The model flushes each change by itself.
+    // The model flushes each change individually.
     let (mut store, mut model) = (found(&disk).unwrap(), found(&MemoryDisk::new()).unwrap().machine);
     for puts in [120, 1, 60, 2, 30] {
         for number in 0..puts {
@@ -174,7 +174,7 @@ fn what_was_flushed_survives_a_power_failure_between_any_two_operations() {
             let after = disk.after_power_failure(&mut chance);
             let mut again = reopen(&after);
             model.check(&mut again.machine, durable);
-            assert!(flush(&mut again.machine), "and it goes on");
+            assert!(flush(&mut again.machine), "flush after recovery");
             images += 1;
         }
         if alive {
@@ -201,7 +201,7 @@ fn a_sync_that_fails_is_never_taken_for_one_that_did_not() {
     let file = store.machine.values().file().clone();
     let lost = store.machine.flush();
     assert!(matches!(file.write(&lost), Err(DataError::Fault(_))));
-    assert!(matches!(file.write(&lost), Err(DataError::Fault(_))), "nor later");
+    assert!(matches!(file.write(&lost), Err(DataError::Fault(_))), "a retry must also fail");
     drop((store, file));
     model.check(&mut reopen(&disk.after_the_worst_power_failure()).machine, 30);
 }
@@ -243,7 +243,7 @@ fn no_sector_rots_in_silence() {
                 refused += 1;
             }
             Err(error) => panic!("sector {sector}: {error}"),
-            Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("sector {sector}: the member is forgotten"),
+            Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("sector {sector}: member was lost"),
             Ok(BlankOrKeyspaceFolder::Member(mut store)) => {
                 let answers = everything(&store.machine);
                 if let Some(fault) = store.machine.values_mut().take_fault() {
@@ -257,8 +257,8 @@ fn no_sector_rots_in_silence() {
             }
         }
     }
-    println!("{refused} refused at the start, {found_later} found by a read, {harmless} of no use any more");
-    // In a debug build redb looks at every page when it opens a file.
+    println!("{refused} detected at startup, {found_later} detected on read, {harmless} harmless");
+    // In debug builds, redb reads every page on open.
     assert!(refused + found_later > 300);
 }
 
@@ -275,7 +275,7 @@ fn a_file_streams_what_it_holds() {
         assert!(flush(&mut store.machine));
         let at = store.machine.applied();
         let mut stream = store.machine.values().file().stream().unwrap();
-        // What comes later is not in it.
+        // Later writes must not appear in the snapshot.
         let _ = apply(&mut store.machine, model.step());
         assert!(flush(&mut store.machine));
         assert_eq!(stream.head().applied, at);
@@ -293,7 +293,7 @@ fn a_file_streams_what_it_holds() {
     assert_eq!(disk.files("data").len(), 1);
 }
 
-/// The snapshot of a machine that is further than any other here.
+/// Returns a model at index 150, ahead of the members under test, and its snapshot.
 fn ahead(seed: u64) -> (Model, Vec<Bytes>) {
     let mut model = Model::new(seed);
     for _ in 0..150 {
@@ -331,7 +331,7 @@ fn an_installation_that_was_interrupted_leaves_the_old_state_or_the_new_one() {
                 new.check(&mut store.machine, 150);
                 assert_eq!((store.recovered.base.index, store.recovered.last), (150, 150));
             } else {
-                assert!(!installed, "an installation was forgotten");
+                assert!(!installed, "completed installation was lost");
                 old.check(&mut store.machine, 40);
                 assert_eq!(store.recovered.last, 40);
             }
@@ -386,7 +386,7 @@ fn a_log_that_lost_what_the_data_file_holds_is_refused() {
     older.damage("data/keyspace.data", |bytes| *bytes = data);
     let refused = open_keyspace(older.after_death().disk(), SMALL, LITTLE).map(|_| ()).unwrap_err();
     assert!(matches!(refused, OpenError::Lost { last: 20, data: 50 }), "{refused}");
-    // Of a snapshot that a peer sent the log need not know, until something was written after it.
+    // A received snapshot may be ahead of the WAL, but only until the next flush.
     let mut store = reopen(&disk);
     let before = disk.copy();
     let (_, chunks) = ahead(1);
@@ -407,13 +407,13 @@ fn a_creation_that_was_interrupted_leaves_a_blank_folder_or_a_whole_member() {
     let mut chance = Chance::new(3);
     for operations in 0.. {
         let disk = MemoryDisk::new();
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open_keyspace(disk.disk(), SMALL, LITTLE) else { panic!("a blank folder") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open_keyspace(disk.disk(), SMALL, LITTLE) else { panic!("expected a blank directory") };
         disk.die_after(operations);
         let created = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE).is_ok();
         for _ in 0..5 {
             let after = disk.after_power_failure(&mut chance);
             if blank_or_member(&after).is_none() {
-                assert!(!created, "a member was forgotten");
+                assert!(!created, "created member was lost");
                 found(&after).unwrap();
             }
         }

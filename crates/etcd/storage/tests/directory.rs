@@ -1,4 +1,4 @@
-//! A member's folder as a whole, on a disk that fails as disks do.
+//! Tests of the data directory under disk faults.
 
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
@@ -18,14 +18,14 @@ fn open(disk: &MemoryDisk) -> Result<BlankOrKeyspaceFolder, OpenError> {
 }
 
 fn member(disk: &MemoryDisk) -> OpenedMemberFolder {
-    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk) else { panic!("not blank") };
+    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk) else { panic!("expected a blank directory") };
     blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1), entry(2)], DataFileCacheSizes::default()).unwrap()
 }
 
 fn reopen(disk: &MemoryDisk) -> OpenedMemberFolder {
     match open(disk) {
         Ok(BlankOrKeyspaceFolder::Member(store)) => *store,
-        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
+        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("expected an existing member"),
         Err(error) => panic!("{error}"),
     }
 }
@@ -58,9 +58,9 @@ fn two_processes_cannot_open_one_folder() {
 #[test]
 fn the_data_of_others_is_refused_by_name_and_left_alone() {
     for (paths, sentence) in [
-        (&["member/snap/db", "member/wal/0.wal"][..], "holds the data of Go etcd; Quorate cannot read it yet"),
-        (&["version-2/log.1"][..], "holds the data of ZooKeeper; Quorate cannot read it yet"),
-        (&["log/0000000000000001.log"][..], "holds `log`, but not the file `quorate`, which says whose data that is"),
+        (&["member/snap/db", "member/wal/0.wal"][..], "contains Go etcd data, which Quorate cannot read yet"),
+        (&["version-2/log.1"][..], "contains ZooKeeper data, which Quorate cannot read yet"),
+        (&["log/0000000000000001.log"][..], "contains `log`, but the marker file `quorate` that identifies the member is missing"),
     ] {
         let disk = MemoryDisk::new();
         for path in paths {
@@ -143,7 +143,7 @@ fn each_file_of_a_journal_says_whose_it_is_and_a_member_that_does_not_start_says
     storage::FileSystem::create_dir(&disk, "").unwrap();
     let why = |text| Journal::add(&disk.disk(), "2026-12-18T16:49:09Z", text).unwrap();
     why("m1 did not start");
-    assert!(Journal::tail(&disk.disk(), 5).unwrap().is_empty(), "nobody's folder");
+    assert!(Journal::tail(&disk.disk(), 5).unwrap().is_empty(), "no journal is created in an unused directory");
     let mut journal = Journal::open(&disk.disk()).unwrap();
     journal.begin("2026-12-18T16:49:07Z", "m1 began").unwrap();
     for number in 0..20_000 {

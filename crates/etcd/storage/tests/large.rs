@@ -1,4 +1,5 @@
-//! What large questions and commands cost a member's loop, over a real data file. Not a test of every day:
+//! Measures how long large queries and commands block a member's event loop, on a real data file. Ignored by default; run it
+//! with:
 //!
 //! ```text
 //!   cargo test --profile proof -p etcd-storage --test storage -- --ignored --nocapture large::
@@ -38,13 +39,13 @@ fn flush(machine: &mut Machine) {
 }
 
 #[test]
-#[ignore = "writes a gigabyte, and prints times"]
+#[ignore = "writes 1 GB and prints timings"]
 fn large_questions_and_commands() {
     let folder = std::env::temp_dir().join(format!("quorate-large-{}", std::process::id()));
     let Ok(BlankOrKeyspaceFolder::Blank(blank)) =
         open_keyspace(Disk::real(&folder), LogOptions::default(), DataFileCacheSizes::default())
     else {
-        panic!("not blank")
+        panic!("expected a blank directory")
     };
     let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
     let machine = &mut store.machine;
@@ -78,9 +79,9 @@ fn large_questions_and_commands() {
     });
     let delete = DeleteRangeRequest { key, range_end, prev_kv: false };
     timed("delete", || apply(machine, Command::DeleteRange(delete)).unwrap());
-    let flush = timed("hand the deletions over", || machine.flush());
-    timed("write them, beside the loop", || machine.values().file().write(&flush).unwrap());
-    timed("let them go", || machine.flushed());
+    let flush = timed("prepare flush", || machine.flush());
+    timed("write flush (off the event loop)", || machine.values().file().write(&flush).unwrap());
+    timed("complete flush", || machine.flushed());
     drop(store);
     std::fs::remove_dir_all(&folder).unwrap();
 }

@@ -1,4 +1,4 @@
-//! A member's folder on the disks of the product and of its tests.
+//! Tests of the data directory on the real and lossy disks.
 
 use crate::workload::remove_cut_off;
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use storage::{Disk, DurablePosition, Identity, Log, LogOptions};
 const IDENTITY: Identity = Identity(*b"cluster1member01");
 const OPTIONS: LogOptions = LogOptions { segment_bytes: 8 << 10, step_bytes: 4 << 10, record_bytes: 1 << 10 };
 
-/// A folder of this test's own, removed when it passes.
+/// A temporary directory, removed on drop.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -48,14 +48,14 @@ fn open(disk: Disk) -> Result<BlankOrKeyspaceFolder, OpenError> {
 fn reopen(disk: Disk) -> OpenedMemberFolder {
     match open(disk) {
         Ok(BlankOrKeyspaceFolder::Member(store)) => *store,
-        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
+        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("expected an existing member"),
         Err(error) => panic!("{error}"),
     }
 }
 
-/// A short life: writes, and a restart on a disk as a new process would see it. Then the log is cut.
+/// Creates a member, writes entries, restarts it and compacts its WAL.
 fn live(disk: impl Fn() -> Disk, forgets: bool) {
-    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk()) else { panic!("not blank") };
+    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk()) else { panic!("expected a blank directory") };
     assert!(matches!(open(disk()), Err(OpenError::InUse { .. })));
     let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
     write(&mut store.log, 1..=200);

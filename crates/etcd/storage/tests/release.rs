@@ -1,4 +1,4 @@
-//! Space that a compaction freed goes back to the file system, and nothing else does.
+//! Tests that hole punching releases the space freed by compaction, and only that space.
 
 use crate::keys::{apply, everything};
 use crate::memory::MemoryDisk;
@@ -31,11 +31,11 @@ fn flush(store: &mut OpenedMemberFolder) {
     store.machine.flushed();
 }
 
-/// Writes a few keys again and again. One value in fifty stays.
+/// Repeatedly overwrites a few keys. One put in fifty uses a unique key and survives compaction.
 fn fill(store: &mut OpenedMemberFolder, chance: &mut Chance, puts: u64) {
     for number in 1..=puts {
         let key = if chance.one_in(1, 50) { chance.draw() } else { chance.below(5) };
-        // Values of zeros look like what free pages are filled with.
+        // All-zero values resemble filler blocks.
         let value = vec![chance.below(2) as u8; 1 + chance.below(20_000) as usize].into();
         apply(&mut store.machine, Command::Put(PutRequest { key: key.to_string().into(), value, ..PutRequest::default() }))
             .unwrap();
@@ -56,7 +56,7 @@ fn release(store: &OpenedMemberFolder) -> u64 {
     try_release(store).unwrap().unwrap()
 }
 
-/// The outer error is a fault of the file, the inner one a refused hole.
+/// The outer error is a fatal data file error; the inner one is a failed hole punch.
 fn try_release(store: &OpenedMemberFolder) -> Result<io::Result<u64>, DataError> {
     let file = store.machine.values().file();
     file.find_free_space(&mut || false)?;
@@ -78,7 +78,7 @@ fn a_file_takes_as_much_space_as_is_left_in_it() {
         let (before, wanted) = (file().blocks(), everything(&store.machine));
         release(&store);
         assert!(file().blocks() < before / 5, "round {round}: {} of {before} blocks", file().blocks());
-        assert!(release(&store) < 1 << 20, "round {round}: holes are punched again");
+        assert!(release(&store) < 1 << 20, "round {round}: existing holes were punched again");
         assert!(file().len() < 300 << 20, "round {round}: {}", file().len());
         drop(store);
         store = open(&disk);
@@ -135,7 +135,7 @@ fn a_hole_that_is_refused_is_reported_and_stops_nothing() {
     let (working, refusing) = (MemoryDisk::new(), MemoryDisk::new());
     let (counted, mut store) = (compacted(&working), compacted(&refusing));
     assert!(release(&counted) > 0);
-    // The last operation of a release is a hole.
+    // The last operation of a release is a hole punch.
     refusing.die_after(working.operations() - refusing.operations() - 1);
     assert!(try_release(&store).unwrap().is_err());
     refusing.die_after(u64::MAX);
@@ -156,7 +156,7 @@ fn a_failed_write_during_a_release_is_never_taken_for_a_refused_hole() {
         disk.die_after(u64::MAX);
         match released {
             Err(_) => faults += 1,
-            // The file must still take writes.
+            // The file must remain writable.
             Ok(Err(_)) => fill(&mut store, &mut Chance::new(4), 10),
             Ok(Ok(_)) => break,
         }
@@ -178,7 +178,7 @@ fn free_space_at_the_end_goes_too_whenever_the_power_fails() {
         }
         flush(&mut store);
         compact(&mut store);
-        // Each commit lets redb give up more of its free end.
+        // Each commit lets redb release more trailing free space.
         (0..4).for_each(|_| flush(&mut store));
         let (before, wanted) = (marked(&disk), everything(&store.machine));
         disk.die_after(operations);

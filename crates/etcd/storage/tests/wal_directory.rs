@@ -1,4 +1,4 @@
-//! A log in a folder of its own, on disks that fail as disks do.
+//! Tests of the separate WAL directory under disk faults.
 
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
@@ -15,20 +15,19 @@ use storage::{Disk, Identity};
 const DATA: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 const PROMISE: Promise = Promise { epoch: 3, current: 0, vote: Some(NodeId(2)), committed: 0 };
 
-/// A folder of a disk, as a disk of its own: the power fails for all of them at once.
+/// Exposes a subdirectory of a `MemoryDisk` as a disk, so that one power failure affects all directories.
 #[derive(Clone)]
 struct Folder {
     disk: MemoryDisk,
     name: &'static str,
-    /// What somebody else does just before this folder is locked.
+    /// Runs just before the directory is locked, to simulate a racing process.
     rival: Option<fn(&MemoryDisk)>,
 }
 
-/// A log folder whose `log` is a link to the one beside the data.
+/// A WAL directory whose `log` is a symlink to the data directory's `log`.
 const LINK: &str = "link";
 
 impl Folder {
-    /// As storage takes it.
     pub(crate) fn disk(&self) -> Disk {
         Disk::new(self.clone())
     }
@@ -90,7 +89,7 @@ thread_local! {
     static DRAWN: Cell<u64> = const { Cell::new(0) };
 }
 
-/// What each call returns was never returned before in this test.
+/// Returns an id that is unique within the test.
 fn draw() -> u64 {
     DRAWN.set(DRAWN.get() + 1);
     DRAWN.get()
@@ -100,7 +99,7 @@ fn open(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> Res
     open_beside(disk, data, log, None)
 }
 
-/// The same, while `rival` does something else.
+/// Like `open`, but runs `before_lock` just before the WAL directory is locked.
 fn open_beside(
     disk: &MemoryDisk,
     data: &'static str,
@@ -115,7 +114,7 @@ fn open_beside(
 fn member(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> OpenedMemberFolder {
     match open(disk, data, log) {
         Ok(BlankOrKeyspaceFolder::Member(store)) => *store,
-        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
+        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("expected an existing member"),
         Err(error) => panic!("{error}"),
     }
 }
@@ -123,18 +122,18 @@ fn member(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> O
 fn refusal(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> String {
     let before = files(disk);
     let error = open(disk, data, log).map(|_| ()).unwrap_err().to_string();
-    assert_eq!(files(disk), before, "nothing is changed: {error}");
+    assert_eq!(files(disk), before, "failed open modified files: {error}");
     error
 }
 
-/// Everything that is there, but for locks, which say nothing.
+/// Returns the path and contents of every file except lock files.
 fn files(disk: &MemoryDisk) -> Vec<(String, Vec<u8>)> {
     let folders = ["data", "data/log", "data/data", "other", "other/log", "fast", "fast/log", "else", "else/log", LINK];
     let paths = folders.iter().flat_map(|folder| disk.files(folder)).filter(|path| !path.ends_with("/lock"));
     paths.map(|path| (path.clone(), disk.bytes(&path))).collect()
 }
 
-/// Copies all files of a folder to another one, as `cp -a` does.
+/// Copies a directory, like `cp -a`.
 fn copy(from: &MemoryDisk, folder: &str, to: &MemoryDisk, name: &str) {
     for within in ["", "/log", "/data"] {
         for path in from.files(&format!("{folder}{within}")) {
@@ -143,7 +142,7 @@ fn copy(from: &MemoryDisk, folder: &str, to: &MemoryDisk, name: &str) {
     }
 }
 
-/// The data folder of one moment with the log folder of another.
+/// Combines the data directory of one disk image with the WAL directory of another.
 fn together(data: &MemoryDisk, log: &MemoryDisk) -> MemoryDisk {
     let disk = MemoryDisk::new();
     copy(data, "data", &disk, "data");
@@ -151,7 +150,7 @@ fn together(data: &MemoryDisk, log: &MemoryDisk) -> MemoryDisk {
     disk
 }
 
-/// A member that was stopped, with a log of several segments.
+/// Creates a stopped member whose WAL has several segments.
 fn old_member(log: Option<&'static str>) -> MemoryDisk {
     let disk = MemoryDisk::new();
     write(&mut found(&disk, "data", log).unwrap(), 150);
@@ -168,11 +167,11 @@ fn found(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> Re
         BlankOrKeyspaceFolder::Blank(blank) => {
             blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1)], DATA).map_err(|error| error.to_string())
         }
-        BlankOrKeyspaceFolder::Member(_) => panic!("there is a member already"),
+        BlankOrKeyspaceFolder::Member(_) => panic!("expected a blank directory"),
     }
 }
 
-/// Makes the log as long as several segments.
+/// Appends and syncs entries up to index `upto`.
 fn write(store: &mut OpenedMemberFolder, upto: u64) {
     for index in store.log.last().index + 1..=upto {
         let append = Append { after: store.log.last(), entries: vec![entry(index)] };
@@ -214,7 +213,7 @@ fn a_founding_that_was_interrupted_is_completed_by_the_next_start() {
             match open(&after, "data", Some("fast")).unwrap() {
                 BlankOrKeyspaceFolder::Member(store) => check(&store, 1),
                 BlankOrKeyspaceFolder::Blank(blank) => {
-                    assert!(!made, "a member was forgotten");
+                    assert!(!made, "created member was lost");
                     blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1)], DATA).unwrap();
                 }
             }
@@ -239,7 +238,7 @@ fn the_log_of_an_old_member_moves_and_is_whole_wherever_the_power_fails() {
         let moved = open(&disk, "data", Some("fast")).is_ok();
         for _ in 0..5 {
             let after = disk.after_power_failure(&mut chance);
-            // Who thinks better of it loses nothing; who goes on loses nothing either.
+            // Neither abandoning nor resuming the move may lose data.
             if chance.one_in(1, 2) {
                 match open(&after, "data", None) {
                     Ok(BlankOrKeyspaceFolder::Member(mut store)) => {
@@ -247,7 +246,7 @@ fn the_log_of_an_old_member_moves_and_is_whole_wherever_the_power_fails() {
                         check(&store, 150);
                         write(&mut store, 151);
                     }
-                    Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
+                    Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("expected an existing member"),
                     Err(error) => assert!(matches!(error, OpenError::LogApart { .. }), "{error}"),
                 }
             }
@@ -294,28 +293,28 @@ fn without_its_log_a_member_is_refused_and_nothing_begins_anew() {
     drop(found(&disk, "data", Some("fast")).unwrap());
     let apart = refusal(&disk, "data", None);
     let expected =
-        format!("the log of {IDENTITY}, whose data is in data, is in a folder of its own, fast: start it with --wal-dir=fast");
-    // The flag may have been given, and lead to the data folder.
-    assert!(apart.starts_with(&expected) && apart.ends_with("leads to the data folder itself counts as none"), "{apart}");
+        format!("{IDENTITY} (data directory data) has a separate WAL directory, fast: start it with --wal-dir=fast");
+    // The message must also cover a --wal-dir that resolves to the data directory.
+    assert!(apart.starts_with(&expected) && apart.ends_with("resolves to the data directory is ignored"), "{apart}");
     let elsewhere = refusal(&disk, "data", Some("else"));
-    assert!(elsewhere.starts_with("else holds no log") && elsewhere.contains("was in fast at its last start"), "{elsewhere}");
+    assert!(elsewhere.starts_with("else contains no WAL") && elsewhere.contains("was in fast at its last start"), "{elsewhere}");
 
-    // Its disk is not mounted, or another one is.
+    // The WAL disk is not mounted, or the wrong disk is.
     for path in disk.files("fast").iter().chain(&disk.files("fast/log")) {
         disk.remove(path).unwrap();
     }
     let gone = refusal(&disk, "data", Some("fast"));
-    assert!(gone.starts_with("fast holds no log") && gone.contains("are the right disks mounted?"), "{gone}");
+    assert!(gone.starts_with("fast contains no WAL") && gone.contains("check that the correct disks are mounted"), "{gone}");
     drop(found(&disk, "other", Some("fast")).unwrap());
     let stranger = refusal(&disk, "data", Some("fast"));
-    assert!(stranger.starts_with("fast holds the log of") && stranger.contains("whose data is in other"), "{stranger}");
+    assert!(stranger.starts_with("fast contains the WAL of") && stranger.contains("(data directory other)"), "{stranger}");
 }
 
 #[test]
 fn a_log_without_its_data_is_left_alone() {
     let disk = together(&MemoryDisk::new(), &old_member(Some("fast")));
     let gone = refusal(&disk, "data", Some("fast"));
-    let expected = "whose data is in data; but what is there now does not know of that log: is the right disk mounted there?";
+    let expected = "(data directory data), but the data directory has no record of that WAL: check that the correct data disk is mounted";
     assert!(gone.contains(expected), "{gone}");
 }
 
@@ -324,12 +323,12 @@ fn two_members_never_share_a_log_folder() {
     let disk = MemoryDisk::new();
     let first = found(&disk, "data", Some("fast")).unwrap();
     let taken = refusal(&disk, "other", Some("fast"));
-    assert!(taken.contains("fast holds the log of") && taken.contains("whose data is in data; give each member"), "{taken}");
+    assert!(taken.contains("fast contains the WAL of") && taken.contains("(data directory data); each member needs its own"), "{taken}");
     drop(first);
-    assert_eq!(refusal(&disk, "other", Some("fast")), taken, "nor when the first is stopped, or its data is lost");
+    assert_eq!(refusal(&disk, "other", Some("fast")), taken, "still rejected after the owner stops");
     check(&member(&disk, "data", Some("fast")), 1);
 
-    // One that waits for others before it founds a cluster has the folder already.
+    // A member that is waiting to bootstrap already holds the lock.
     let disk = MemoryDisk::new();
     let waiting = open(&disk, "data", Some("fast")).unwrap();
     assert_eq!(refusal(&disk, "other", Some("fast")), "fast is in use by another process");
@@ -339,7 +338,7 @@ fn two_members_never_share_a_log_folder() {
 
 #[test]
 fn whoever_is_quicker_keeps_the_log_folder() {
-    // Another member, while this one looked whether the folder is free.
+    // Another member claims the directory between the check and the lock.
     let disk = old_member(None);
     let founds = |disk: &MemoryDisk| drop(found(disk, "other", Some("fast")).unwrap());
     let refused = open_beside(&disk, "data", Some("fast"), Some(founds)).map(|_| ()).unwrap_err();
@@ -347,11 +346,11 @@ fn whoever_is_quicker_keeps_the_log_folder() {
     check(&member(&disk, "other", Some("fast")), 1);
     check(&member(&disk, "data", None), 150);
 
-    // A copy of the data folder, while this one looked whether its log is there.
+    // A copy of the data directory uses the WAL between the check and the lock.
     let disk = old_member(Some("fast"));
     copy(&disk, "data", &disk, "other");
     let writes = |disk: &MemoryDisk| {
-        // For a moment the original is not there.
+        // Temporarily hide the original.
         let marker = disk.bytes("data/quorate");
         disk.remove("data/quorate").unwrap();
         write(&mut member(disk, "other", Some("fast")), 151);
@@ -365,7 +364,7 @@ fn whoever_is_quicker_keeps_the_log_folder() {
 #[test]
 fn a_copy_of_one_folder_from_before_a_start_does_not_go_with_the_other() {
     let mut chance = Chance::new(6);
-    // Every moment of a move, and of a start after it.
+    // Take copies at every step of a move, and of a later start.
     for log in [None, Some("fast")] {
         let old = old_member(log);
         for operations in 0.. {
@@ -376,13 +375,13 @@ fn a_copy_of_one_folder_from_before_a_start_does_not_go_with_the_other() {
             let disk = copies.copy();
             write(&mut member(&disk, "data", Some("fast")), 155);
 
-            // A data folder that was put back, or started elsewhere as a copy.
+            // A stale data directory: restored from a backup, or started elsewhere as a copy.
             let old_data = refusal(&together(&copies, &disk), "data", Some("fast"));
-            assert!(old_data.starts_with("fast holds the log of"), "{old_data}");
-            // A log that was put back, or the folder beneath a disk that is not mounted.
+            assert!(old_data.starts_with("fast contains the WAL of"), "{old_data}");
+            // A stale WAL: restored from a backup, or exposed by a missing mount.
             let old_log = refusal(&together(&disk, &copies), "data", Some("fast"));
-            assert!(old_log.contains("are the right disks mounted?"), "{old_log}");
-            // Both.
+            assert!(old_log.contains("check that the correct disks are mounted"), "{old_log}");
+            // Directories from the same point in time match.
             check(&member(&together(&copies, &copies), "data", Some("fast")), 150);
             check(&member(&together(&disk, &disk), "data", Some("fast")), 155);
             if started {
@@ -392,7 +391,7 @@ fn a_copy_of_one_folder_from_before_a_start_does_not_go_with_the_other() {
     }
 }
 
-/// Disks are copied while members run, too.
+/// Disks may also be copied while a member is running.
 #[test]
 fn a_copy_of_the_data_from_the_midst_of_a_start_never_begins_the_log_anew() {
     for log in [None, Some("fast")] {
@@ -401,7 +400,7 @@ fn a_copy_of_the_data_from_the_midst_of_a_start_never_begins_the_log_anew() {
         let disk = old.copy();
         write(&mut member(&disk, "data", Some("fast")), 155);
         for operations in 0.. {
-            // The same start, seen at one moment.
+            // Replay the same startup and stop it partway.
             DRAWN.set(drawn);
             let moment = old.copy();
             moment.die_after(operations);
@@ -409,7 +408,7 @@ fn a_copy_of_the_data_from_the_midst_of_a_start_never_begins_the_log_anew() {
             let both = together(&moment, &disk);
             match open(&both, "data", Some("fast")) {
                 Ok(BlankOrKeyspaceFolder::Member(store)) => check(&store, 155),
-                Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
+                Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("expected an existing member"),
                 Err(error) => assert!(matches!(error, OpenError::DataGone { .. } | OpenError::LogGone { .. }), "{error}"),
             }
             if started {
@@ -424,7 +423,7 @@ fn the_log_folder_is_locked_for_as_long_as_the_member_runs() {
     let disk = old_member(Some("fast"));
     let running = member(&disk, "data", Some("fast"));
     copy(&disk, "data", &disk, "other");
-    // Else the original would be in the way already.
+    // Hide the original, or copy detection would fail before the lock does.
     disk.remove("data/quorate").unwrap();
     assert_eq!(refusal(&disk, "other", Some("fast")), "fast is in use by another process");
     drop(running);
@@ -445,27 +444,27 @@ fn a_copy_of_the_data_does_not_take_the_originals_log() {
     let disk = old_member(Some("fast"));
     copy(&disk, "data", &disk, "other");
     let shared = refusal(&disk, "other", Some("fast"));
-    assert!(shared.starts_with("fast holds the log of the data in data, of which other is a copy"), "{shared}");
-    // With a copy of the log it is a member of its own …
+    assert!(shared.starts_with("fast is the WAL directory of data, and other is a copy of that data directory"), "{shared}");
+    // With its own copy of the WAL, the copy opens independently.
     copy(&disk, "fast", &disk, "else");
     write(&mut member(&disk, "other", Some("else")), 151);
     check(&member(&disk, "data", Some("fast")), 150);
-    // … and data that was moved is no copy.
+    // A moved data directory is not treated as a copy.
     copy(&disk, "data", &disk, "other");
     disk.remove("data/quorate").unwrap();
     check(&member(&disk, "other", Some("fast")), 150);
 }
 
-/// A founder waits for the others with both folders locked, which are empty.
+/// A bootstrapping member waits for its peers with both directories locked and empty.
 #[test]
 fn what_was_put_there_while_a_founder_waited_is_left_alone() {
     let whole = old_member(Some("fast"));
     let half = whole.copy();
-    // The copy has not come to its end yet.
+    // Simulate an incomplete copy.
     half.remove("data/quorate").unwrap();
     for (there, mounted) in [(&whole, "data"), (&half, "data"), (&whole, "fast")] {
         let disk = MemoryDisk::new();
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(&disk, "data", Some("fast")) else { panic!("nothing is there") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(&disk, "data", Some("fast")) else { panic!("expected a blank directory") };
         copy(there, mounted, &disk, mounted);
         let of_it = |(path, _): &(String, Vec<u8>)| path.starts_with(mounted);
         let before: Vec<_> = files(&disk).into_iter().filter(of_it).collect();
@@ -487,13 +486,13 @@ fn a_log_that_lies_beside_the_data_by_a_link_is_never_removed() {
     write(&mut member(&disk, "data", Some(LINK)), 151);
     check(&member(&disk, "data", Some(LINK)), 151);
 
-    // Nor is anything else that somebody keeps there.
+    // Unrelated files in the old location are also preserved.
     let disk = old_member(Some("fast"));
     disk.put("data/log/0000000000000001.log", b"somebody's");
     drop(member(&disk, "data", Some("fast")));
     assert_eq!(disk.bytes("data/log/0000000000000001.log"), b"somebody's");
 
-    // Every moment of a move.
+    // Crash at every step of a move.
     let old = old_member(None);
     for operations in 0.. {
         let disk = old.copy();
@@ -514,7 +513,7 @@ fn a_log_that_lies_beside_the_data_by_a_link_is_never_removed() {
             check(&member(&disk, "data", Some(LINK)), 150);
             check(&member(&disk, "data", Some(LINK)), 150);
         } else {
-            assert!(refusal(&disk, "data", Some(LINK)).contains("link holds `log`"));
+            assert!(refusal(&disk, "data", Some(LINK)).contains("link contains `log`"));
             check(&member(&disk, "data", None), 150);
         }
         if moved {
@@ -533,12 +532,12 @@ fn a_log_folder_is_no_data_folder_not_even_when_a_move_was_interrupted() {
         let moved = open(&disk, "data", Some("fast")).is_ok();
         let disk = disk.after_death();
         if disk.files("fast").contains(&"fast/quorate-log".to_owned()) {
-            assert!(refusal(&disk, "fast", None).contains("fast holds `"), "another member was founded there");
-            // If one is there all the same, its log is not begun anew.
+            assert!(refusal(&disk, "fast", None).contains("fast contains `"), "WAL directory must be rejected as a data directory");
+            // If a member exists there anyway, its WAL must not be overwritten.
             if open(&disk, "data", None).is_ok() {
                 begun += 1;
                 disk.put("fast/quorate", b"somebody's");
-                assert!(refusal(&disk, "data", Some("fast")).contains("fast holds `quorate`"));
+                assert!(refusal(&disk, "data", Some("fast")).contains("fast contains `quorate`"));
             }
         }
         if moved {
@@ -555,7 +554,7 @@ fn a_folder_with_something_in_it_is_refused_and_left_alone() {
         disk.create_dir(path.rsplit_once('/').unwrap().0).unwrap();
         disk.put(path, b"somebody's");
         let error = refusal(&disk, "data", Some("fast"));
-        assert!(error.contains("fast holds `") && error.contains("empty at first"), "{error}");
+        assert!(error.contains("fast contains `") && error.contains("initially empty"), "{error}");
     }
     let disk = MemoryDisk::new();
     disk.create_dir("fast/lost+found").unwrap();

@@ -1,4 +1,4 @@
-//! A log in a folder of its own, in folders of the operating system.
+//! Tests of the separate WAL directory on a real file system.
 
 use crate::keys::apply;
 use crate::workload::{IDENTITY, SMALL};
@@ -22,7 +22,7 @@ fn draw() -> u64 {
     DRAWN.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Opens `data` in a folder, with the log in `fast` if it is to be apart.
+/// Opens `root/data`, with the WAL in `root/fast` if `separate_wal` is set.
 fn open(root: &Path, apart: bool) -> Result<BlankOrKeyspaceFolder, OpenError> {
     let log = apart.then(|| ConfiguredLogFolder { disk: Disk::real(&root.join("fast")), draw });
     open_keyspace(Folders { data: Disk::real(&root.join("data")), log }, SMALL, DataFileCacheSizes::default())
@@ -31,7 +31,7 @@ fn open(root: &Path, apart: bool) -> Result<BlankOrKeyspaceFolder, OpenError> {
 fn blank(root: &Path, apart: bool) -> BlankFolder {
     match open(root, apart) {
         Ok(BlankOrKeyspaceFolder::Blank(blank)) => blank,
-        Ok(BlankOrKeyspaceFolder::Member(_)) => panic!("there is a member already"),
+        Ok(BlankOrKeyspaceFolder::Member(_)) => panic!("expected a blank directory"),
         Err(error) => panic!("{error}"),
     }
 }
@@ -40,7 +40,7 @@ fn found(root: &Path, apart: bool) -> OpenedMemberFolder {
     blank(root, apart).create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap()
 }
 
-/// Opens a copy that was made to be looked at.
+/// Whether a working copy opens as an existing member.
 fn is_member(folders: Folders) -> bool {
     matches!(open_keyspace(folders, SMALL, DataFileCacheSizes::default()).unwrap(), BlankOrKeyspaceFolder::Member(_))
 }
@@ -61,7 +61,7 @@ fn a_folder_is_the_same_one_by_whatever_path_it_was_reached() {
     check(root.path(), Disk::lossy);
 }
 
-/// Here a folder in place of another one is a disk that was mounted on it. Nobody has locked what is there now.
+/// Replacing the directory simulates a mount. The new directory is not locked.
 #[test]
 fn a_founder_puts_nothing_into_a_folder_that_came_while_it_waited() {
     for covered in ["data", "fast"] {
@@ -74,7 +74,7 @@ fn a_founder_puts_nothing_into_a_folder_that_came_while_it_waited() {
             .create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default())
             .map(|_| ())
             .unwrap_err();
-        assert!(refused.to_string().contains("if it is the right one, start again"), "{refused}");
+        assert!(refused.to_string().contains("if the new directory is correct, restart the member"), "{refused}");
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
         drop(found(root.path(), true));
     }
@@ -97,7 +97,7 @@ fn no_log_is_copied_while_a_member_writes_to_it() {
 fn after_an_interrupted_move_the_log_is_copied_from_beside_the_data() {
     let root = TempDir::new().unwrap();
     drop(found(root.path(), false));
-    // The log cannot be written there.
+    // A dangling symlink makes the move fail.
     fs::create_dir(root.path().join("fast")).unwrap();
     symlink("nowhere/log", root.path().join("fast/log")).unwrap();
     assert!(open(root.path(), true).is_err());
@@ -126,7 +126,7 @@ fn without_its_log_a_member_is_copied_as_far_as_its_data_file_goes() {
     assert!(matches!(duplicate(&data, &[], &first), Err(OpenError::LogLeftOut { .. })));
     let folders = duplicate_without_log(&data, &second).unwrap();
     let BlankOrKeyspaceFolder::Member(store) = open_keyspace(folders, SMALL, DataFileCacheSizes::default()).unwrap() else {
-        panic!("the member is gone")
+        panic!("expected an existing member")
     };
     assert_eq!((store.log.last(), store.machine.applied()), (Position::new(1, 3), Position::new(1, 3)));
     assert_eq!(store.machine.revision(), 4);

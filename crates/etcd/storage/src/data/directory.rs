@@ -1,9 +1,9 @@
-//! The folder of the data file, and the life cycle of data files in it.
+//! The directory that contains the data file, and the life cycle of data files.
 //!
 //! ```text
-//!                 pieces of a snapshot                publish
-//!   receive ┐                          ┌▶ SealedData ─────────▶ the member's data file
-//!   found   ┴──────────────────────────┘  ….tmp, synced         keyspace.data, found by a start
+//!                    snapshot chunks                publish
+//!   receive      ┐                   ┌▶ SealedData ─────────▶ the active data file
+//!   create_empty ┴───────────────────┘  ….tmp, synced         keyspace.data, loaded at startup
 //! ```
 
 use super::error::DataError;
@@ -22,23 +22,23 @@ pub(crate) const FOLDER: &str = "data";
 pub(crate) const FILE: &str = "data/keyspace.data";
 const UNFINISHED: &str = ".tmp";
 
-/// The folder of the data file. Clones are the same folder.
+/// A shared handle to the directory that contains the data file.
 #[derive(Clone)]
 pub struct DataFolder {
     disk: Disk,
     identity: Identity,
     options: DataFileCacheSizes,
-    /// How many files were begun: gives each unfinished one a name of its own.
+    /// Makes temporary file names unique.
     begun: Arc<AtomicU64>,
 }
 
-/// Why a snapshot could not be made a data file.
+/// An error from building a data file from a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiveError {
     /// The file could not be written.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// The snapshot cannot be understood.
+    /// The snapshot is malformed.
     #[error(transparent)]
     Restore(#[from] RestoreError),
 }
@@ -55,7 +55,7 @@ pub struct SealedData {
 }
 
 impl DataFolder {
-    /// Opens the folder, creates it if it is not there, and removes what is left of unfinished files.
+    /// Opens or creates the directory and removes leftover temporary files.
     pub(crate) fn open(disk: &Disk, identity: Identity, options: DataFileCacheSizes) -> Result<DataFolder, Fault> {
         disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
         disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))?;
@@ -63,12 +63,12 @@ impl DataFolder {
             let path = format!("{FOLDER}/{name}");
             disk.remove(&path).map_err(fault(disk, DiskOperation::Remove, &path))?;
         }
-        // What an earlier process renamed may not be durable yet, though it can be seen.
+        // A rename by a previous process may be visible but not yet durable.
         disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))?;
         Ok(DataFolder { disk: disk.clone(), identity, options, begun: Arc::default() })
     }
 
-    /// The machine that the data file holds, if there is one.
+    /// Loads the state machine from the data file, if it exists.
     pub(crate) fn load(&self) -> Result<Option<Machine>, DataError> {
         let here = names(&self.disk)?.iter().any(|name| FILE.ends_with(&format!("/{name}")));
         if !here {
@@ -78,7 +78,7 @@ impl DataFolder {
         load(&file, self.options).map(Some)
     }
 
-    /// The machine of a member that has applied nothing, durably.
+    /// Creates a synced data file with an empty keyspace.
     pub(crate) fn found(&self) -> Result<SealedData, DataError> {
         let file = self.create("new")?;
         let mut machine = Keyspace::with(DataValues::over(&file, Revision::default(), self.options)?);
@@ -86,7 +86,7 @@ impl DataFolder {
         Ok(SealedData { machine })
     }
 
-    /// Makes a data file of a snapshot's pieces. Durable when it returns, but not in force. If it fails, what was written is removed.
+    /// Builds a synced, uninstalled data file from snapshot chunks. Removes the file on failure.
     pub fn receive(&self, name: &str, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<SealedData, ReceiveError> {
         let file = self.create(name)?;
         let received = fill(&file, self.options, chunks);
@@ -100,7 +100,7 @@ impl DataFolder {
         DataFile::create(&self.disk, self.identity, &self.unfinished(name), self.options)
     }
 
-    /// A path that is free, and that the next start clears.
+    /// Returns an unused temporary path. The next startup removes any file left there.
     pub(super) fn unfinished(&self, name: &str) -> String {
         let number = self.begun.fetch_add(1, Ordering::Relaxed);
         format!("{FOLDER}/{name}-{number}{UNFINISHED}")
@@ -111,7 +111,7 @@ impl DataFolder {
     }
 }
 
-/// The names in the folder; none if there is no folder.
+/// Lists the directory, treating a missing one as empty.
 pub(crate) fn names(disk: &Disk) -> Result<Vec<String>, Fault> {
     match disk.list(FOLDER) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
@@ -131,7 +131,7 @@ fn load(file: &DataFile, options: DataFileCacheSizes) -> Result<Machine, DataErr
         builder.mark(at, row)
     })?;
     if count != view.sums()?.changes {
-        return Err(file.senseless("a mark for each change"));
+        return Err(file.senseless("one index mark per change"));
     }
     builder.finish(DataValues::over(file, newest, options)?).map_err(senseless)
 }
@@ -150,7 +150,7 @@ fn fill(
     Ok(SealedData { machine })
 }
 
-/// Writes what a machine has not handed over yet.
+/// Flushes the state machine's remaining changes with `write`.
 fn settle(
     machine: &mut Machine,
     write: impl FnOnce(&DataFile, &FlushBatch) -> Result<DurablePosition, DataError>,
@@ -165,12 +165,12 @@ fn settle(
 }
 
 impl SealedData {
-    /// What it holds.
+    /// The state machine stored in the file.
     pub fn machine(&self) -> &Machine {
         &self.machine
     }
 
-    /// The last entry whose effect it holds.
+    /// The last applied entry.
     pub fn position(&self) -> Position {
         self.machine.applied()
     }
@@ -181,7 +181,7 @@ impl SealedData {
         log.install_snapshot(self.position(), || self.publish())
     }
 
-    /// Gives it its name, durably, in place of the file that had it.
+    /// Durably renames the file over the active data file.
     pub(crate) fn publish(self) -> Result<Machine, Fault> {
         let file = self.machine.values().file();
         let (disk, path) = (file.disk(), file.path());
@@ -191,7 +191,7 @@ impl SealedData {
         Ok(self.machine)
     }
 
-    /// Removes it.
+    /// Removes the file.
     pub fn discard(self) -> Result<(), Fault> {
         let file = self.machine.values().file();
         let path = file.path();

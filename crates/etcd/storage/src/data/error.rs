@@ -5,66 +5,66 @@ use keyspace::{Revision, RowError};
 use std::io;
 use storage::Fault;
 
-/// Why a data file cannot be read or written. The member that has it stops.
+/// A fatal error from reading or writing a data file.
 #[derive(Debug, thiserror::Error)]
 pub enum DataError {
-    /// The disk failed.
+    /// A disk operation failed.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// The bytes are not those that were written.
-    #[error("{file} is damaged at byte {offset}")]
+    /// A page failed checksum verification.
+    #[error("{file} is corrupt at byte {offset}")]
     Damaged {
-        /// The file.
+        /// The data file's path.
         file: String,
-        /// Where the damaged page begins.
+        /// Offset of the corrupt page.
         offset: u64,
     },
-    /// Another damaged page stands between a reader and what it wanted.
+    /// A revision lookup failed, for example on a corrupt page.
     #[error("revision {at} cannot be read: {source}")]
     Unreadable {
-        /// What was wanted.
+        /// The requested revision.
         at: Revision,
-        /// What is in the way.
+        /// The underlying error.
         source: Box<DataError>,
     },
-    /// A change that is known to exist is not there.
-    #[error("{file} does not hold revision {at}")]
+    /// A change that should exist is missing.
+    #[error("{file} is missing revision {at}")]
     Missing {
-        /// The file.
+        /// The data file's path.
         file: String,
-        /// Which change.
+        /// The missing revision.
         at: Revision,
     },
-    /// The rows are whole, and make no sense.
-    #[error("{file} holds what cannot be: {error}")]
+    /// The checksums are valid, but a row is malformed or inconsistent.
+    #[error("{file} contains invalid data: {error}")]
     Senseless {
-        /// The file.
+        /// The data file's path.
         file: String,
-        /// What was expected.
+        /// The decoding error.
         error: RowError,
     },
-    /// Written by a later version.
-    #[error("{file} has format {found}; this version reads up to {known}")]
+    /// The file was written by a newer release.
+    #[error("{file} has format {found}, but this release supports formats up to {known}")]
     Version {
-        /// The file.
+        /// The data file's path.
         file: String,
-        /// Its format.
+        /// The file's format version.
         found: u32,
-        /// The latest that is understood.
+        /// The highest supported format version.
         known: u32,
     },
-    /// What is in the pages is not what redb expects.
-    #[error("{file} cannot be used: {why}")]
+    /// An error reported by redb.
+    #[error("database error in {file}: {why}")]
     Engine {
-        /// The file.
+        /// The data file's path.
         file: String,
-        /// What redb says.
+        /// The message from redb.
         why: String,
     },
 }
 
 impl DataError {
-    /// What went wrong beneath redb.
+    /// Converts an error from the page layer below redb.
     pub(super) fn of(file: String, failure: Failure) -> DataError {
         match failure {
             Failure::Damaged(offset) => DataError::Damaged { file, offset },

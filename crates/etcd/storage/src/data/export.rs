@@ -5,7 +5,7 @@ use super::file::{DataFile, FileView, Rows};
 use super::stream::LAST;
 use keyspace::{KeyChange, LeaseTerms, Revision, SnapshotHead, row};
 
-/// A point-in-time view of a data file, while the member continues. As long as this is held, the file keeps what it refers to.
+/// A point-in-time view of a live data file. It pins the pages that it refers to.
 pub struct DataFileExportReader {
     view: FileView,
     head: SnapshotHead,
@@ -13,7 +13,7 @@ pub struct DataFileExportReader {
 }
 
 impl DataFile {
-    /// What the file holds now.
+    /// Returns a reader for the current contents of the file.
     pub fn moment(&self) -> Result<DataFileExportReader, DataError> {
         let view = self.view()?;
         let (_, head) = view.head()?;
@@ -23,26 +23,26 @@ impl DataFile {
 }
 
 impl DataFileExportReader {
-    /// Everything small.
+    /// The keyspace metadata.
     pub fn head(&self) -> &SnapshotHead {
         &self.head
     }
 
-    /// The leases, by id.
+    /// Returns the leases, sorted by id.
     pub fn leases(&self) -> Result<Vec<(i64, LeaseTerms)>, DataError> {
         let mut leases = Vec::new();
         self.view.leases(|id, row| leases.push((id, row::decode_lease(row))))?;
         let understood = leases.into_iter().map(|(id, terms)| Some((id, terms?))).collect::<Option<_>>();
-        understood.ok_or_else(|| self.view.file().senseless("the terms of a lease"))
+        understood.ok_or_else(|| self.view.file().senseless("valid lease terms"))
     }
 
-    /// Begins again with the first change.
+    /// Restarts at the first change.
     pub fn rewind(&mut self) -> Result<(), DataError> {
         self.changes = self.view.rows(Revision::default(), LAST)?;
         Ok(())
     }
 
-    /// The next change, by revision; `None` after the last.
+    /// Returns the next change in revision order, or `None` at the end.
     pub fn next_change(&mut self) -> Result<Option<(Revision, KeyChange)>, DataError> {
         let Some((at, row)) = self.view.next(&mut self.changes).transpose()? else { return Ok(None) };
         Ok(Some((at, self.view.decode(at, row.value())?)))

@@ -1,18 +1,18 @@
-//! The data file: redb, with every page checked.
+//! The data file: a redb database over checksummed pages.
 //!
 //! ```text
-//!   changes   revision → the change             main and sub as one 128-bit number, so that order is that of revisions
-//!   marks     revision → what the index needs   so that a start reads no values; many to a row ([`marks`])
+//!   changes   revision → change        the key packs main and sub into a u128, so rows sort by revision
+//!   marks     revision → index data    lets startup rebuild the index without reading values; many per row ([`marks`])
 //!   leases    id → terms
-//!   rest      "head" → everything small         without it the file is unfinished
-//!             "sums" → how many changes, and how long they and the leases are as a snapshot
-//!             "received"        in a file that was made of a snapshot, until its first flush: the log may not know of it yet
+//!   rest      "head" → metadata        absent while the file is incomplete
+//!             "sums" → totals          number of changes; snapshot size of the changes and leases
+//!             "received"               set from a snapshot's receipt until the first flush: the file may be ahead of the WAL
 //! ```
 //!
-//! What the rows look like is the keyspace's ([`keyspace::row`]).
+//! [`keyspace::row`] defines the row encodings.
 //!
-//! Each flush is one transaction, in two phases and with what redb needs to open the file at once after a crash (its "quick
-//! repair"). So the file always holds the machine of one moment, and says of which.
+//! Each flush is one transaction with two-phase commit and redb's "quick repair", which makes reopening after a crash fast. The
+//! file therefore always contains a consistent state and its applied position.
 
 use super::DataFileCacheSizes;
 use super::error::DataError;
@@ -37,8 +37,8 @@ const HEAD: &str = "head";
 const SUMS: &str = "sums";
 const RECEIVED: &str = "received";
 
-/// A data file. Clones are the same file; any thread may read, one at a time writes. Closing it writes nothing: what was flushed is
-/// there, and what was not is in the log.
+/// A shared handle to a data file, with concurrent readers and a single writer. Closing writes nothing, because unflushed changes
+/// are recovered from the WAL.
 pub struct DataFile(Arc<OpenDatabase>);
 
 struct OpenDatabase {
@@ -49,7 +49,8 @@ struct OpenDatabase {
     sums: Mutex<DataTotals>,
     /// Bytes of changes that were removed since space was last released, or since the file was opened.
     removed_bytes: AtomicU64,
-    /// Each view holds a copy of the first. A flush that removes something moves it to the others.
+    /// Reader generations: `(current, older)`. Each view clones the current token. A flush that removes changes starts a new
+    /// generation.
     readers: Mutex<(Arc<()>, Vec<Weak<()>>)>,
 }
 
@@ -61,9 +62,9 @@ pub(super) fn after(at: Revision) -> Revision {
 /// The number of changes and bytes in a data file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct DataTotals {
-    /// How many changes.
+    /// Number of changes.
     pub(super) changes: u64,
-    /// How long changes and leases are as frames of a snapshot.
+    /// Size of the changes and leases when encoded as snapshot frames.
     pub(super) bytes: u64,
 }
 
@@ -86,13 +87,13 @@ impl Clone for DataFile {
 
 impl Drop for OpenDatabase {
     fn drop(&mut self) {
-        // redb would tidy up now. A process that ends may have lost the right to the file, and one that crashes does not tidy.
+        // Suppress redb's cleanup on close: an exiting process may no longer own the file, and a crash skips the cleanup anyway.
         self.pages.abandon();
     }
 }
 
 impl DataFile {
-    /// Makes a file without rows where there is none. It is unfinished until the first flush.
+    /// Creates an empty data file, which is incomplete until the first flush. `path` must not exist.
     pub(super) fn create(
         disk: &Disk,
         identity: Identity,
@@ -109,7 +110,6 @@ impl DataFile {
         Ok(data)
     }
 
-    /// Opens a file.
     pub(super) fn open(disk: &Disk, identity: Identity, path: &str, options: DataFileCacheSizes) -> Result<DataFile, DataError> {
         let file = disk.open(path).map_err(fault(disk, DiskOperation::Open, path))?;
         let pages = CheckedPages::open(file, identity).map_err(|unreadable| {
@@ -121,8 +121,8 @@ impl DataFile {
         })?;
         let data = DataFile::over(disk, path, pages, options)?;
         let sums = data.view()?.rest(SUMS)?;
-        let sums = sums.and_then(|sums| DataTotals::decode(&sums)).ok_or_else(|| data.senseless("a sum of everything"))?;
-        *data.0.sums.lock().expect("sums are only copied") = sums;
+        let sums = sums.and_then(|sums| DataTotals::decode(&sums)).ok_or_else(|| data.senseless("a totals row"))?;
+        *data.0.sums.lock().expect("totals lock poisoned") = sums;
         Ok(data)
     }
 
@@ -141,17 +141,17 @@ impl DataFile {
         })))
     }
 
-    /// Writes what changed, durably.
+    /// Durably writes a batch of changes.
     pub fn write(&self, flush: &FlushBatch) -> Result<DurablePosition, DataError> {
         self.write_whole(flush, false)
     }
 
-    /// Writes what is left of a snapshot that the file was made of, durably.
+    /// Durably writes the final batch of a received snapshot.
     pub(super) fn complete(&self, flush: &FlushBatch) -> Result<DurablePosition, DataError> {
         self.write_whole(flush, true)
     }
 
-    /// Whether nothing was written since the file was made of a snapshot.
+    /// Whether the file was built from a snapshot and has not been written since.
     pub(crate) fn is_received(&self) -> Result<bool, DataError> {
         Ok(self.view()?.rest(RECEIVED)?.is_some())
     }
@@ -179,14 +179,14 @@ impl DataFile {
             Ok(())
         })?;
         if !flush.removed.is_empty() {
-            let (newest, older) = &mut *self.0.readers.lock().expect("readers are only counted");
+            let (newest, older) = &mut *self.0.readers.lock().expect("readers lock poisoned");
             older.retain(|readers| readers.strong_count() > 0);
             older.push(Arc::downgrade(&std::mem::take(newest)));
         }
         Ok(DurablePosition::assume_durable(flush.applied))
     }
 
-    /// Writes changes into a file that is unfinished.
+    /// Writes changes to an incomplete file.
     pub(super) fn spill(&self, UnwrittenChanges { changes, removed }: &UnwrittenChanges) -> Result<(), DataError> {
         self.change(false, |tables, sums| tables.write(changes, removed, sums))
     }
@@ -206,25 +206,25 @@ impl DataFile {
             drop(tables);
             Ok(transaction.commit()?)
         })?;
-        *self.0.sums.lock().expect("sums are only copied") = sums;
+        *self.0.sums.lock().expect("totals lock poisoned") = sums;
         Ok(())
     }
 
-    /// The file as it is now, whatever is written later.
+    /// Returns a point-in-time view of the file.
     pub(super) fn view(&self) -> Result<FileView, DataError> {
-        let _counted = self.0.readers.lock().expect("readers are only counted").0.clone();
+        let _counted = self.0.readers.lock().expect("readers lock poisoned").0.clone();
         let transaction = self.try_to(|| Ok(self.0.database.begin_read()?))?;
         let changes = self.try_to(|| Ok(transaction.open_table(CHANGES)?))?;
         Ok(FileView { file: self.clone(), transaction, changes, _counted })
     }
 
     pub(super) fn sums(&self) -> DataTotals {
-        *self.0.sums.lock().expect("sums are only copied")
+        *self.0.sums.lock().expect("totals lock poisoned")
     }
 
-    /// Whether a reader still holds pages of which something was removed. They are not free until it lets go.
+    /// Whether a reader still pins pages that contain removed changes. Those pages cannot be freed until it is dropped.
     pub fn is_space_held(&self) -> bool {
-        self.0.readers.lock().expect("readers are only counted").1.iter().any(|readers| readers.strong_count() > 0)
+        self.0.readers.lock().expect("readers lock poisoned").1.iter().any(|readers| readers.strong_count() > 0)
     }
 
     pub(super) fn removed_bytes(&self) -> u64 {
@@ -248,12 +248,12 @@ impl DataFile {
     }
 
     pub(super) fn path(&self) -> String {
-        self.0.path.lock().expect("a path is only copied").clone()
+        self.0.path.lock().expect("path lock poisoned").clone()
     }
 
-    /// The file was renamed.
+    /// Updates the path after a rename.
     pub(super) fn set_path(&self, path: &str) {
-        path.clone_into(&mut self.0.path.lock().expect("a path is only copied"));
+        path.clone_into(&mut self.0.path.lock().expect("path lock poisoned"));
     }
 
     pub(super) fn describe(&self) -> String {
@@ -265,13 +265,13 @@ impl DataFile {
         DataError::Senseless { file: self.describe(), error }
     }
 
-    /// Does something with redb, and says in our words what went wrong.
+    /// Runs a redb operation and converts its error to a [`DataError`].
     pub(super) fn try_to<T>(&self, work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, DataError> {
         work().map_err(|error| trouble(&self.0.pages, self.describe(), &error))
     }
 }
 
-/// What went wrong beneath redb, if something did, or else what it says.
+/// Converts a redb error, preferring the underlying page error if there is one.
 fn trouble(pages: &CheckedPages, file: String, error: &redb::Error) -> DataError {
     match pages.failure() {
         Some(failure) => DataError::of(file, failure),
@@ -311,7 +311,7 @@ impl<'t> Tables<'t> {
         self.remove_marks(removed)
     }
 
-    /// A compaction removes most revisions in runs. One pass over a run rebuilds each page once, and not once for each row.
+    /// Compaction mostly removes runs of consecutive revisions. One pass per run rebuilds each page once instead of once per row.
     fn remove_changes(&mut self, removed: &[Revision], sums: &mut DataTotals) -> Result<(), redb::Error> {
         let mut count = |row: &[u8]| {
             sums.changes -= 1;
@@ -320,7 +320,7 @@ impl<'t> Tables<'t> {
         for run in removed.chunk_by(|one, next| *next == after(*one) || *next == Revision::new(one.main + 1, 0)) {
             if let [first, .., last] = run {
                 self.changes.retain_in(number(*first)..=number(*last), |at, row| {
-                    // The later changes of a transaction may lie within a run, and stay.
+                    // The range may include later changes of a transaction, which must be kept.
                     run.binary_search(&revision(at)).map(|_| count(row)).is_err()
                 })?;
             } else if let Some(gone) = self.changes.remove(number(run[0]))? {
@@ -330,11 +330,11 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// New revisions belong at the table's end. A cursor there rebuilds each page once, and not once for each row.
+    /// New revisions sort last. Appending through a cursor rebuilds each page once instead of once per row.
     fn put_changes(&mut self, changes: &KeyChangeList, sums: &mut DataTotals) -> Result<(), redb::Error> {
-        // A cursor buffers its rows. So many still fit into the processor's cache.
+        // A cursor buffers its rows; this limit keeps them within the CPU cache.
         const APPEND_BYTES: usize = 96 << 10;
-        // When a cursor closes, it may leave two pages half full. So a small flush goes without one.
+        // Closing a cursor may leave two pages half full, so small flushes use plain inserts.
         const APPEND_BYTES_MIN: u64 = 32 << 10;
         let is_large = changes.iter().map(|(_, change)| change.bytes()).sum::<u64>() >= APPEND_BYTES_MIN;
         let mut count = |row: &[u8]| {
@@ -371,8 +371,7 @@ impl<'t> Tables<'t> {
         Ok(result?)
     }
 
-    /// Takes marks out of their rows. What is not there need not go, and a row that cannot be understood stays, for the next start to
-    /// complain of.
+    /// Removes marks from their rows, ignoring missing ones. A malformed row is left for the next startup to report.
     fn remove_marks(&mut self, mut removed: &[Revision]) -> Result<(), redb::Error> {
         while let Some(&at) = removed.first() {
             let found = self.marks.range(..=number(at))?.next_back().transpose()?;
@@ -394,7 +393,7 @@ impl<'t> Tables<'t> {
     }
 }
 
-/// A point-in-time view of a data file. As long as it is held, redb keeps that moment's pages.
+/// A point-in-time view of a data file. It pins the pages that it refers to.
 pub(super) struct FileView {
     file: DataFile,
     transaction: ReadTransaction,
@@ -421,27 +420,26 @@ impl FileView {
 
     pub(super) fn decode(&self, at: Revision, bytes: &[u8]) -> Result<keyspace::KeyChange, DataError> {
         row::decode_change(at, Bytes::copy_from_slice(bytes)).ok_or_else(|| {
-            let error = keyspace::RowError { at: Some(at), expected: "a change".to_owned() };
+            let error = keyspace::RowError { at: Some(at), expected: "a valid change".to_owned() };
             DataError::Senseless { file: self.file.describe(), error }
         })
     }
 
-    /// All changes from `from` up to `upto`, as rows.
+    /// Returns the rows of the changes in `from..=upto`.
     pub(super) fn rows(&self, from: Revision, upto: Revision) -> Result<Rows, DataError> {
         if from > upto {
-            // An empty range; redb takes no other.
+            // redb does not accept an inverted range, so use an empty one.
             return self.file.try_to(|| Ok(self.changes.range(0..0)?));
         }
         self.file.try_to(|| Ok(self.changes.range(number(from)..=number(upto))?))
     }
 
-    /// The next row.
     pub(super) fn next(&self, rows: &mut Rows) -> Option<Result<Row, DataError>> {
         let next = self.file.try_to(|| Ok(rows.next().transpose()?)).transpose()?;
         Some(next.inspect(|(_, row)| pace(row.value().len())).map(|(at, row)| (revision(at.value()), row)))
     }
 
-    /// Shows every mark to `each`, in order.
+    /// Calls `visit` for every mark in order, and returns the count.
     pub(super) fn marks(
         &self,
         mut each: impl FnMut(Revision, &[u8]) -> Result<(), keyspace::RowError>,
@@ -459,7 +457,7 @@ impl FileView {
         Ok(count)
     }
 
-    /// Shows every lease to `each`, in order.
+    /// Calls `visit` for every lease in order.
     pub(super) fn leases(&self, mut each: impl FnMut(i64, &[u8])) -> Result<(), DataError> {
         let leases = self.file.try_to(|| Ok(self.transaction.open_table(LEASES)?))?;
         let mut rows = self.file.try_to(|| Ok(leases.range::<i64>(..)?))?;
@@ -469,9 +467,9 @@ impl FileView {
         Ok(())
     }
 
-    /// Everything small.
+    /// Returns the keyspace metadata, both encoded and decoded.
     pub(super) fn head(&self) -> Result<(Bytes, SnapshotHead), DataError> {
-        let bytes = self.rest(HEAD)?.ok_or_else(|| self.file.senseless("a head"))?;
+        let bytes = self.rest(HEAD)?.ok_or_else(|| self.file.senseless("a metadata row"))?;
         let head = SnapshotHead::decode(&bytes)
             .map_err(|error| DataError::Senseless { file: self.file.describe(), error: error.into() })?;
         Ok((bytes, head))
@@ -479,7 +477,7 @@ impl FileView {
 
     pub(super) fn sums(&self) -> Result<DataTotals, DataError> {
         let sums = self.rest(SUMS)?.and_then(|sums| DataTotals::decode(&sums));
-        sums.ok_or_else(|| self.file.senseless("a sum of everything"))
+        sums.ok_or_else(|| self.file.senseless("a totals row"))
     }
 
     fn rest(&self, name: &str) -> Result<Option<Bytes>, DataError> {
@@ -494,7 +492,8 @@ impl FileView {
 /// A row and the revision of its change.
 pub(super) type Row = (Revision, redb::AccessGuard<'static, &'static [u8]>);
 
-/// In the order of revisions. There are no negative ones, but clients may ask for what happened from one on.
+/// Encodes a revision as an order-preserving key. Negative revisions do not exist, but clients may request history from one, so
+/// they are clamped.
 fn number(at: Revision) -> u128 {
     u128::from(at.main.max(0) as u64) << 64 | u128::from(at.sub as u64)
 }

@@ -1,4 +1,4 @@
-//! Reading the changes of a machine: from memory, or else from the data file.
+//! Reads the state machine's changes from memory, falling back to the data file.
 
 use super::error::DataError;
 use super::file::{FileView, Rows};
@@ -8,12 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::pace;
 
-/// A point-in-time view of a machine's changes, for any thread. Some that a sweep has removed may still be among them.
+/// A point-in-time view of the state machine's changes, usable from any thread. It may still include changes that a sweep has
+/// removed.
 ///
-/// If a read fails, the answer is any. The machine and all its readers know that from then on.
+/// A failed read returns a placeholder and sets an error flag shared by the state machine and all its views.
 #[derive(Clone)]
 pub struct FrozenValues {
-    /// The file as of the last flush that is durable.
+    /// The file as of the last durable flush.
     pub(super) view: Arc<FileView>,
     pub(super) memory: RecentChanges,
     fault: Arc<FirstFault>,
@@ -59,7 +60,7 @@ impl ReadValues for FrozenValues {
         if missing < MANY {
             return ats.iter().map(|at| self.get(*at)).collect();
         }
-        // Keys' order is none to the file: read in its own, so that each page is read once and not once for each row.
+        // The file is sorted by revision, not by key. Read in file order so that each page is read only once.
         let mut order: Vec<usize> = (0..ats.len()).collect();
         order.sort_unstable_by_key(|number| {
             pace(0);
@@ -124,25 +125,25 @@ impl Iterator for OnDiskChangesIter<'_> {
     }
 }
 
-/// So many changes are worth reading in the file's own order.
+/// Minimum number of file reads for which sorting by revision pays off.
 const MANY: usize = 16;
 
-/// So many rows are passed over at most, before the next is looked for anew.
+/// Maximum number of rows to skip before falling back to a point lookup.
 const PASSED: i64 = 32;
 
-/// Reads changes, going on from one to the next where that follows closely.
+/// Reads changes, reusing a cursor when consecutive revisions are close together.
 struct SequentialFileReader<'a> {
     view: &'a FileView,
     upto: Revision,
     last: Option<Revision>,
-    /// What follows `last`, if that was read this way.
+    /// A cursor positioned after `last`, if `last` was read through one.
     rows: Option<Rows>,
 }
 
 impl SequentialFileReader<'_> {
     fn get(&mut self, at: Revision) -> Result<KeyChange, DataError> {
         let (last, rows) = (self.last.replace(at), self.rows.take());
-        // Few numbers between two revisions are few rows.
+        // A small revision gap means few rows to skip.
         if last.is_some_and(|last| last < at && at.main - last.main <= PASSED) {
             let mut rows = rows.map_or_else(|| self.view.rows(at, self.upto), Ok)?;
             for _ in 0..PASSED {
@@ -157,7 +158,7 @@ impl SequentialFileReader<'_> {
                 }
             }
         }
-        // If the change is missing, this says so.
+        // The point lookup reports a missing change.
         self.view.get(at)
     }
 }

@@ -1,19 +1,18 @@
-//! Stores many marks in each row, because a start reads all marks, and a flush writes one for each change.
+//! Packs many index marks into each row, because startup reads all marks and a flush writes one per change.
 //!
 //! ```text
-//!   row of the first revision in it:   mark │ mark │ …          about 3 KiB, or what one flush had
-//!   mark:                              main, less that of the mark before │ sub │ length │ what the keyspace says     varints first
+//!   row, keyed by its first revision:   mark │ mark │ …                              about 3 KiB, or less if the flush was smaller
+//!   mark:                               main delta │ sub │ length │ keyspace data    the first three are varints
 //! ```
 //!
-//! What is swept up is taken out of its row; a row without marks goes.
+//! A sweep removes marks from their rows and deletes rows that become empty.
 
 use keyspace::varint::{put_varint, take_varint};
 use keyspace::{KeyChange, Revision, row};
 
-/// A row of so many bytes takes no more marks. So a page of redb's holds one, and little is left over.
+/// Size at which a row is full, chosen so that one row nearly fills a redb page.
 const FULL: usize = 3_000;
 
-/// A row that is being built.
 #[derive(Default)]
 pub(super) struct IndexMarksRowBuilder {
     first: Option<Revision>,
@@ -27,7 +26,7 @@ impl IndexMarksRowBuilder {
         self.bytes.len() >= FULL
     }
 
-    /// Adds the mark of a change that follows those that are there.
+    /// Appends the mark of a change. Revisions must be increasing.
     pub(super) fn push(&mut self, at: Revision, change: &KeyChange) {
         let mut mark = std::mem::take(&mut self.mark);
         mark.clear();
@@ -46,7 +45,7 @@ impl IndexMarksRowBuilder {
         self.bytes.extend_from_slice(mark);
     }
 
-    /// The row, and the revision that it is found under; nothing if it is empty. Begins the next.
+    /// Passes the row's key and bytes to `write` and resets the builder. A no-op if the row is empty.
     pub(super) fn take(&mut self, write: impl FnOnce(Revision, &[u8])) {
         if let Some(first) = self.first.take() {
             write(first, &self.bytes);
@@ -55,7 +54,7 @@ impl IndexMarksRowBuilder {
     }
 }
 
-/// The marks in a row that is found under `first`, each with its revision; ends with `None` in place of what cannot be understood.
+/// Iterates over the revisions and marks in the row keyed by `first`. Yields a final `None` item if the row is malformed.
 pub(super) fn each(first: Revision, row: &[u8]) -> impl Iterator<Item = Option<(Revision, &[u8])>> {
     let mut rest = row;
     let mut main = first.main;
@@ -81,14 +80,14 @@ fn next<'a>(rest: &mut &'a [u8], before: i64) -> Option<(Revision, &'a [u8])> {
     Some((Revision::new(main, sub), mark))
 }
 
-/// What is left of a row when the first of `gone`, which are in order, are taken out of it; and how many of them were for this row.
-/// `None` if the row cannot be understood.
+/// Rebuilds a row without the sorted revisions in `removed`. Also returns the length of the prefix of `removed` that this row
+/// covers. Returns `None` if the row is malformed.
 pub(super) fn without(first: Revision, row: &[u8], gone: &[Revision]) -> Option<(IndexMarksRowBuilder, usize)> {
     let mut left = IndexMarksRowBuilder::default();
     let mut done = 0;
     for mark in each(first, row) {
         let (at, mark) = mark?;
-        // Those that are not there are gone already.
+        // Skip revisions that were already removed.
         done += gone[done..].iter().take_while(|gone| **gone < at).count();
         if gone.get(done) == Some(&at) {
             done += 1;

@@ -1,29 +1,29 @@
-//! The newest changes, in memory: all that are not durable yet, and those before them as far as there is room.
+//! The in-memory tail of the history: all unflushed changes, plus a bounded cache of flushed ones.
 
 use keyspace::{KeyChange, KeyChangeList, Revision, SharedMap};
 
-/// At most so many durable changes stay. Small ones are cheap to read from the file: many share a cached page.
+/// Maximum number of cached durable changes. Small changes are cheap to read from the file because many share a cached page.
 const CHANGES_KEPT: usize = 10_000;
 
-/// A run of changes without gaps, up to the newest. A clone costs nothing, and stays as it is.
+/// A contiguous run of the most recent changes. Clones are cheap copy-on-write snapshots.
 #[derive(Clone, Default)]
 pub(super) struct RecentChanges {
     changes: SharedMap<Revision, KeyChange>,
     count: usize,
     bytes: usize,
-    /// Everything after this is here.
+    /// All changes after this revision are in memory.
     floor: Revision,
-    /// The newest that was added.
+    /// The most recently added revision.
     last: Revision,
 }
 
 impl RecentChanges {
-    /// Nothing, after what a file holds.
+    /// Creates an empty run that starts after `floor`, the last revision in the file.
     pub(super) fn after(floor: Revision) -> RecentChanges {
         RecentChanges { floor, last: floor, ..RecentChanges::default() }
     }
 
-    /// Everything after this is here.
+    /// All changes after this revision are in memory.
     pub(super) fn floor(&self) -> Revision {
         self.floor
     }
@@ -32,9 +32,9 @@ impl RecentChanges {
         self.last
     }
 
-    /// Adds the newest change; returns what it takes.
+    /// Appends a change and returns its size in bytes.
     pub(super) fn push(&mut self, at: Revision, change: KeyChange) -> usize {
-        assert!(self.last < at, "changes go forward: {at} after {}", self.last);
+        assert!(self.last < at, "revisions must increase: {at} after {}", self.last);
         let bytes = size(&change);
         (self.count, self.bytes, self.last) = (self.count + 1, self.bytes + bytes, at);
         self.changes.insert(&at, change);
@@ -52,17 +52,17 @@ impl RecentChanges {
         }
     }
 
-    /// The changes from `from` on, in order.
+    /// Iterates over the changes starting at `from`.
     pub(super) fn range(&self, from: Revision) -> impl Iterator<Item = &(Revision, KeyChange)> {
         self.changes.from(&from)
     }
 
-    /// The same for another thread, without a copy.
+    /// Like [`RecentChanges::range`], but shares the changes with another thread without copying.
     pub(super) fn share(&self, from: Revision) -> KeyChangeList {
         KeyChangeList::shared_with(&self.changes, from)
     }
 
-    /// Lets the oldest go, up to `durable`, until no more than `keep` bytes and [`CHANGES_KEPT`] changes are left.
+    /// Evicts the oldest changes, up to `durable`, until at most `bytes_max` bytes and [`CACHED_CHANGES_MAX`] changes remain.
     pub(super) fn shrink(&mut self, durable: Revision, keep: usize) {
         let is_too_much = |count, bytes| count > CHANGES_KEPT || bytes > keep;
         while let Some(&(first, _)) = self.changes.first()
@@ -131,7 +131,7 @@ mod tests {
         memory.shrink(at(49), 0);
         assert_eq!((memory.floor(), memory.range(at(0)).count()), (at(49), 49));
         memory.shrink(at(60), usize::MAX);
-        assert_eq!(memory.floor(), at(49), "there is room");
+        assert_eq!(memory.floor(), at(49), "no eviction below the limit");
         memory.shrink(at(99), 0);
         assert_eq!((memory.floor(), memory.last(), memory.bytes), (at(99), at(99), 0));
     }

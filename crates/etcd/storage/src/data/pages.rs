@@ -1,21 +1,22 @@
-//! Checked pages: a layer between redb and the disk, so that redb never sees a damaged byte.
+//! A checksumming layer between redb and the disk, so that redb never reads corrupt data.
 //!
-//! redb trusts what it reads: a page that rotted may send it anywhere, or make it give a wrong answer. So each of its pages carries a
-//! checksum of ours, and its header goes into one sector of ours, which a power failure leaves as it was or as it should be.
+//! redb trusts the pages that it reads, so corruption could make it follow a bad pointer or return a wrong result. This layer
+//! checksums every page and stores redb's header in a single sector, which is written atomically.
 //!
 //! ```text
 //!   page 0       superblock, in the first sector:  magic 8 │ format u32 │ redb's length u64 │ … │ redb's header 320 │ identity 16 │ … │ CRC-32C u32
 //!   page 1       checksums of the next 1024 pages, u32 each; 0: never written
 //!   pages 2 …    redb's pages 1 … 1024
-//!   page 1026    checksums of the 1024 after those, and so on
+//!   page 1026    checksums of the next 1024 pages, and so on
 //! ```
 //!
-//! A checksum is the CRC-32C of the page, seeded with the member's identity and the page's number, so that a page of another place or
-//! of another member is not taken for this one. Checksums are written with the pages before each sync. redb never writes over a
-//! page that a durable commit refers to (and commits in two phases, see [`super::file`]); what a power failure leaves of others, and of
-//! their checksums, is never read. A sector of checksums holds those of pages that did not change as they were.
+//! A checksum is the page's CRC-32C, seeded with the member identity and the page number to detect misplaced and foreign pages.
+//! Checksums are written with the pages before each sync. redb never overwrites a page that a durable commit refers to, and
+//! commits in two phases ([`super::file`]), so pages and checksums torn by a power failure are never read. Rewriting a checksum
+//! sector preserves the checksums of unchanged pages.
 //!
-//! The length that redb sets is kept in the superblock. The file itself only grows, but free pages may become holes ([`super::release`]).
+//! The superblock stores redb's logical file length. The physical file only grows, but free pages may become holes
+//! ([`super::release`]).
 
 mod batch;
 mod filler;
@@ -32,22 +33,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use storage::{DiskOperation, File, Identity};
 
-/// Free space is found in blocks of these sizes. Smaller ones are used again soon.
+/// Block sizes used to probe for free space. Smaller free ranges are soon reused anyway.
 pub(super) const BLOCKS: [usize; 2] = [1 << 20, 16 << 10];
-/// A block that holds one row has at most so many bytes that are not its value, at its beginning and its end.
+/// Maximum overhead at the start and end of a block that contains a single row.
 pub(super) const BLOCK_HEAD: usize = 64;
 
 const PAGE: usize = 4096;
 const SECTOR: usize = 512;
-/// How many checksums a page of them holds.
+/// Number of data pages covered by one checksum page.
 const GROUP: u64 = (PAGE / 4) as u64;
-/// How many checksums a sector of them holds.
 const SECTOR_SUMS: usize = SECTOR / 4;
 
 const MAGIC: &[u8; 8] = b"QUORDAT\n";
-/// The only format so far.
+/// The current format version.
 pub(super) const FORMAT: u32 = 1;
-/// redb's header: two commit slots of 128 bytes after 64 bytes.
+/// Size of redb's header: 64 bytes followed by two 128-byte commit slots.
 const HEADER: usize = 320;
 const HEADER_AT: usize = 32;
 /// Makes a copy of the file readable without its directory. Earlier releases write zeros there.
@@ -59,22 +59,22 @@ pub fn is_data_file(path: &Path) -> bool {
     recorded_identity(path).is_some()
 }
 
-/// The owner that a data file names. Opening the file verifies it.
+/// Reads the identity stored in a data file. It is verified only when the file is opened.
 pub(crate) fn recorded_identity(path: &Path) -> Option<Identity> {
     let mut sector = [0; SECTOR];
     std::fs::File::open(path).ok()?.read_exact(&mut sector).ok()?;
     sector[IDENTITY_AT..].first_chunk().filter(|_| sector.starts_with(MAGIC)).copied().map(Identity)
 }
 
-/// The pages of a file. Clones are the same pages.
+/// A shared handle to a file of checksummed pages.
 pub(super) struct CheckedPages(Arc<CheckedPagesInner>);
 
 struct CheckedPagesInner {
     file: File,
     identity: Identity,
-    /// CRC-32C of the identity, with which every checksum begins.
+    /// The checksum seed: the CRC-32C of the identity.
     seed: u32,
-    /// The contents of the pages in `State::batched`. It is locked before the state, and stays locked while they are written.
+    /// The contents of the pages in `State::batched`. Locked before `state`, and held while the pages are written.
     batch: Mutex<Vec<u8>>,
     state: Mutex<State>,
     abandoned: AtomicBool,
@@ -83,31 +83,30 @@ struct CheckedPagesInner {
 struct State {
     length: u64,
     header: [u8; HEADER],
-    /// The checksums of each group of pages, once they were needed.
+    /// The lazily loaded checksums of each page group.
     groups: Vec<Option<Box<[u32; GROUP as usize]>>>,
-    /// Sectors of checksums that are to be written: the group, and which of its sectors.
+    /// Dirty checksum sectors, as `(group, sector)`.
     dirty: BTreeSet<(usize, usize)>,
-    /// Pages that are not in the file yet, and where each is in the batch.
+    /// Maps each buffered page to its offset in the batch.
     batched: BTreeMap<u64, usize>,
-    /// How many batches were written since the last large one.
+    /// Number of batches written since the last large one.
     small_batches: u64,
     failure: Option<Failure>,
-    /// While free pages are looked for.
+    /// Set while probing for free pages.
     filler: Option<ElidedZeroBlocks>,
-    /// Bytes of the file that are free and not yet holes.
+    /// Free byte ranges that have not been punched yet.
     free: RangeSet<u64>,
 }
 
-/// The first failure. Nothing is done after it.
+/// A page-layer error. The first one fails all later operations.
 #[derive(Clone, Debug)]
 pub(super) enum Failure {
-    /// The disk failed.
+    /// A disk operation failed.
     Fault { action: DiskOperation, kind: io::ErrorKind, text: String },
-    /// A page is not what was written: at this byte of the file.
+    /// The page at this file offset is corrupt.
     Damaged(u64),
 }
 
-/// Why a file cannot be opened.
 pub(super) enum PagesOpenError {
     Failure(Failure),
     Version(u32),
@@ -126,18 +125,18 @@ impl fmt::Debug for CheckedPages {
 }
 
 impl CheckedPages {
-    /// Pages in a file that is empty.
+    /// Wraps an empty file.
     pub(super) fn create(file: File, identity: Identity) -> CheckedPages {
         CheckedPages::new(file, identity, 0, [0; HEADER])
     }
 
-    /// The pages that a file holds.
+    /// Opens an existing file and verifies its superblock.
     pub(super) fn open(file: File, identity: Identity) -> Result<CheckedPages, PagesOpenError> {
         let mut sector = [0; SECTOR];
         let count =
             file.read_at(0, &mut sector).map_err(|error| PagesOpenError::Failure(Failure::of(DiskOperation::Read, &error)))?;
         let pages = CheckedPages::new(file, identity, 0, [0; HEADER]);
-        let number = |at: usize| u32::from_le_bytes(sector[at..at + 4].try_into().expect("four bytes"));
+        let number = |at: usize| u32::from_le_bytes(sector[at..at + 4].try_into().expect("slice is 4 bytes"));
         let sound = count == SECTOR && number(SUM_AT) == crc32c::crc32c_append(pages.0.seed, &sector[..SUM_AT]);
         if !sound || sector[..8] != MAGIC[..] {
             return Err(PagesOpenError::Failure(Failure::Damaged(0)));
@@ -146,7 +145,7 @@ impl CheckedPages {
             return Err(PagesOpenError::Version(number(8)));
         }
         let mut state = pages.state();
-        state.length = u64::from_le_bytes(sector[12..20].try_into().expect("eight bytes"));
+        state.length = u64::from_le_bytes(sector[12..20].try_into().expect("slice is 8 bytes"));
         state.header.copy_from_slice(&sector[HEADER_AT..HEADER_AT + HEADER]);
         drop(state);
         Ok(pages)
@@ -175,21 +174,21 @@ impl CheckedPages {
         }))
     }
 
-    /// From now on nothing reaches the disk any more.
+    /// Disables all further disk access.
     pub(super) fn abandon(&self) {
         self.0.abandoned.store(true, Ordering::Release);
     }
 
-    /// The first thing that went wrong.
+    /// The first error, if any.
     pub(super) fn failure(&self) -> Option<Failure> {
         self.state().failure.clone()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().expect("nobody panics while holding the pages")
+        self.0.state.lock().expect("page state lock poisoned")
     }
 
-    /// Does something, unless something went wrong before, and remembers if it does now.
+    /// Runs `work` unless an earlier operation failed, and records its error.
     fn unless_failed<T>(&self, work: impl FnOnce(&Self) -> Result<T, Failure>) -> io::Result<T> {
         if self.0.abandoned.load(Ordering::Acquire) {
             return Err(io::Error::other("the file is closed"));
@@ -206,7 +205,7 @@ impl CheckedPages {
 
     fn sum(&self, page: u64, bytes: &[u8]) -> u32 {
         let seed = crc32c::crc32c_append(self.0.seed, &page.to_le_bytes());
-        // 0 says that a page was never written.
+        // 0 is reserved for pages that were never written.
         crc32c::crc32c_append(seed, bytes).max(1)
     }
 
@@ -249,7 +248,7 @@ impl CheckedPages {
         Ok(())
     }
 
-    /// The checksums of a group, read if they were not yet.
+    /// Returns a group's checksums, loading them on first use.
     fn group<'a>(&self, state: &'a mut State, group: usize) -> Result<&'a mut [u32; GROUP as usize], Failure> {
         if state.groups.len() <= group {
             state.groups.resize_with(group + 1, || None);
@@ -260,11 +259,11 @@ impl CheckedPages {
             self.0.file.read_at(sums_of(group), &mut bytes).map_err(|error| Failure::of(DiskOperation::Read, &error))?;
             let mut sums = Box::new([0; GROUP as usize]);
             for (sum, bytes) in sums.iter_mut().zip(bytes.chunks(4)) {
-                *sum = u32::from_le_bytes(bytes.try_into().expect("four bytes"));
+                *sum = u32::from_le_bytes(bytes.try_into().expect("chunk is 4 bytes"));
             }
             *place = Some(sums);
         }
-        Ok(place.as_mut().expect("read a moment ago"))
+        Ok(place.as_mut().expect("group was just loaded"))
     }
 
     fn write_superblock(&self, state: &State) -> Result<(), Failure> {
@@ -292,7 +291,7 @@ impl CheckedPages {
         Ok(())
     }
 
-    /// Pages from `page` on are as if they had never been written.
+    /// Marks the pages in `page..end` as never written.
     fn forget(&self, state: &mut State, page: u64, end: u64) -> Result<(), Failure> {
         for page in page..end {
             let (group, slot) = place(page);
@@ -305,7 +304,7 @@ impl CheckedPages {
     }
 }
 
-/// The group of one of redb's pages, and its number there. Not of page 0, which is the superblock's.
+/// Returns the group and slot of a redb page. Not valid for page 0, the superblock.
 fn place(page: u64) -> (usize, usize) {
     let number = page - 1;
     ((number / GROUP) as usize, (number % GROUP) as usize)
@@ -328,17 +327,17 @@ impl Failure {
     fn error(&self) -> io::Error {
         match self {
             Failure::Fault { kind, text, .. } => io::Error::new(*kind, text.clone()),
-            Failure::Damaged(offset) => io::Error::new(io::ErrorKind::InvalidData, format!("damaged at byte {offset}")),
+            Failure::Damaged(offset) => io::Error::new(io::ErrorKind::InvalidData, format!("corrupt page at byte {offset}")),
         }
     }
 }
 
-/// What redb asks that this does not offer: whole pages, and its header as a whole.
+/// The error for an access other than to whole pages or the header.
 fn misfit() -> Failure {
     Failure::Fault {
         action: DiskOperation::Continue,
         kind: io::ErrorKind::Unsupported,
-        text: "redb reads and writes in another way than it did".to_owned(),
+        text: "unsupported I/O pattern from redb".to_owned(),
     }
 }
 

@@ -1,11 +1,12 @@
-//! Gives the space that compactions freed back to the file system, as holes in the data file.
+//! Returns space freed by compaction to the file system by punching holes in the data file.
 //!
-//! redb does not tell which pages are free. So it is asked to fill all of them with zeros, in a transaction that is never committed. Those
-//! writes are noted instead of carried out ([`super::pages`]). redb would have overwritten these pages, so nothing that is durable or that a
-//! reader holds is in them, and after the transaction they are free again. What lies behind redb's length after a durable commit is unused, too.
+//! redb does not expose its free list. To discover the free pages, a transaction fills them with zeros and then aborts;
+//! [`super::pages`] records those writes instead of performing them. Since redb was about to overwrite these pages, they contain
+//! no durable data and no reader uses them, and the abort frees them again. Everything past redb's logical length after a durable
+//! commit is also unused.
 //!
-//! The holes are punched one at a time, between other writes: many at once hold up every sync on the file system. A page that is written in
-//! between is left out.
+//! Holes are punched one at a time between other writes, because punching many at once stalls every sync on the file system.
+//! Pages that are reused in the meantime are skipped.
 
 use super::error::DataError;
 use super::file::DataFile;
@@ -15,22 +16,23 @@ use std::io;
 
 const FILLER: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("filler");
 
-/// It is worth it once so many bytes were removed, and a quarter of what is left: it takes time with the size of the file.
+/// Minimum removed bytes before probing for free space. A probe's cost grows with the file size, so the removed bytes must also
+/// reach a quarter of the remaining data.
 const REMOVED_BYTES: u64 = 32 << 20;
 
 impl DataFile {
-    /// Whether so much was removed since [`DataFile::find_free_space`] that it is worth calling again.
+    /// Whether enough data was removed to justify another [`DataFile::find_free_space`].
     pub fn has_space_to_release(&self) -> bool {
         self.removed_bytes() >= REMOVED_BYTES.max(self.sums().bytes / 4)
     }
 
-    /// Looks for free pages, for [`DataFile::punch_hole`]. It is for the thread that writes the file; readers go on. Pages that a reader still
-    /// holds are not free. Once `is_late` says so, no more are looked for.
+    /// Finds free pages for [`DataFile::punch_hole`], until `should_stop` returns true. Must run on the writer thread. Readers
+    /// are not blocked, and the pages that they pin are not free.
     pub fn find_free_space(&self, is_late: &mut dyn FnMut() -> bool) -> Result<(), DataError> {
         let (pages, zeros) = (self.pages(), vec![0; BLOCKS[0]]);
         let (mut filled_bytes, mut end) = (0, 0);
         let filled = self.try_to(|| {
-            // Pages are free only after a commit that follows their last reader.
+            // redb frees a page only at the first commit after its last reader is dropped.
             let mut transaction = self.database().begin_write()?;
             transaction.set_quick_repair(true);
             transaction.commit()?;
@@ -40,7 +42,7 @@ impl DataFile {
             pages.note_filler();
             let mut table = transaction.open_table(FILLER)?;
             for block in BLOCKS {
-                // The file grows when no large block is free. Small ones are taken from what was there before the new space is touched.
+                // The file grows once no large block is free. Small blocks are still allocated from the old space first.
                 let length = pages.length();
                 while pages.length() == length && pages.last_filler() < end && filled_bytes < end && !is_late() {
                     table.insert(u128::from(filled_bytes), &zeros[..block - BLOCK_HEAD])?;
@@ -58,9 +60,10 @@ impl DataFile {
         self.try_to(|| Ok(pages.note_free(free, end)?))
     }
 
-    /// Makes a hole of at most `bytes_max` (a multiple of 4096) where free pages were found, and returns its size: 0 if none are left.
+    /// Punches a hole of at most `bytes_max` (a multiple of 4096) in the free space found earlier. Returns its size, or 0 if no
+    /// free space is left.
     ///
-    /// The error says why the file system made no hole. Nothing is lost by that, and the file can still be used.
+    /// An error is not fatal: no data is lost and the file remains usable.
     pub fn punch_hole(&self, bytes_max: u64) -> io::Result<u64> {
         self.pages().punch(bytes_max)
     }

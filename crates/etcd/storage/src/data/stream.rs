@@ -1,13 +1,12 @@
-//! Streams a data file to a peer as a snapshot, in pieces.
+//! Streams a data file to a peer as a chunked snapshot.
 //!
-//! It is read from one moment of the file, while the member goes on. What it looks like is the keyspace's business ([`keyspace::row`]).
+//! The stream reads a point-in-time view while the member keeps running. [`keyspace::row`] defines the format.
 
 use super::error::DataError;
 use super::file::{DataFile, FileView, Rows};
 use bytes::Bytes;
 use keyspace::{Revision, SnapshotHead, row};
 
-/// The newest that a revision can be.
 pub(super) const LAST: Revision = Revision::new(i64::MAX, i64::MAX);
 
 /// A snapshot that is being streamed.
@@ -19,16 +18,15 @@ pub struct SnapshotStream {
     stage: Stage,
 }
 
-/// The stage of the stream.
 enum Stage {
-    /// The head and the leases, which were gathered when it began.
+    /// The metadata and leases, encoded when the stream was created.
     Small(Vec<u8>),
     Changes(Box<Rows>),
     Ended,
 }
 
 impl DataFile {
-    /// A snapshot of what the file holds now.
+    /// Starts a snapshot of the file's current contents.
     pub fn stream(&self) -> Result<SnapshotStream, DataError> {
         let view = self.view()?;
         let (bytes, head) = view.head()?;
@@ -40,17 +38,17 @@ impl DataFile {
 }
 
 impl SnapshotStream {
-    /// What it stands for.
+    /// The snapshot's metadata.
     pub fn head(&self) -> &SnapshotHead {
         &self.head
     }
 
-    /// The bytes of all pieces together.
+    /// Total size of all chunks.
     pub fn content_bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The next piece, of about `budget` bytes; `None` after the last.
+    /// Returns the next chunk of about `budget` bytes, or `None` at the end.
     pub fn next_chunk(&mut self, budget: usize) -> Result<Option<Bytes>, DataError> {
         let mut out = Vec::new();
         let mut ended = false;

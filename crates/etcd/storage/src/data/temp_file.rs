@@ -1,17 +1,17 @@
-//! Temporary files without a name. They disappear when they are closed, and after a crash.
+//! Unlinked temporary files, which disappear on close or after a crash.
 
 use super::directory::DataFolder;
 use std::io::{self, Write};
 use storage::{DiskOperation, Fault, File, fault};
 
-/// A file without a name, beside the data file. Writes go to its end; reads go anywhere.
+/// An unlinked file in the data file's directory, with appending writes and positional reads.
 pub struct AnonymousTempFile {
     file: File,
     at: u64,
 }
 
 impl DataFolder {
-    /// Creates a file and unlinks it. `name` is visible only to an operator who looks just after a crash.
+    /// Creates a file and unlinks it. `name` is visible only between a crash and the next startup.
     pub fn unnamed(&self, name: &str) -> Result<AnonymousTempFile, Fault> {
         let path = self.unfinished(name);
         let disk = self.disk();
@@ -22,12 +22,12 @@ impl DataFolder {
 }
 
 impl AnonymousTempFile {
-    /// How long it is.
+    /// The file's length in bytes.
     pub fn length(&self) -> io::Result<u64> {
         self.file.len()
     }
 
-    /// Reads at most `buffer.len()` bytes from `offset` on; fewer only at the end.
+    /// Reads into `buffer` at `offset`. Short reads occur only at EOF.
     pub fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.file.read_at(offset, buffer)
     }

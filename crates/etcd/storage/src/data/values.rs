@@ -1,4 +1,4 @@
-//! The changes of a machine: the newest in memory, the rest in a data file.
+//! The state machine's value store: recent changes in memory, the rest in the data file.
 
 use super::DataFileCacheSizes;
 use super::error::DataError;
@@ -10,37 +10,38 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What one removal takes in memory, about.
+/// Approximate memory cost of one pending removal.
 const REMOVAL: usize = 32;
-/// A file that is being made is written in parts of at most this size. Their pages fit into redb's cache.
+/// Maximum batch size while restoring a snapshot, chosen so that a batch's pages fit in redb's cache.
 const SPILL_BYTES: usize = 2 << 20;
 
-/// The changes of a machine. What it has put is in memory until a flush of it is durable, and then for as long as there is room.
+/// The state machine's changes. A change stays in memory until it is durably flushed, and is then cached until evicted.
 ///
-/// A read that misses memory goes to the file at once. If it fails, that is remembered ([`DataValues::take_fault`]) and the answer is any.
+/// A cache miss reads the file synchronously. A failed read returns a placeholder and records the error
+/// ([`DataValues::take_error`]).
 pub struct DataValues {
     now: FrozenValues,
-    /// Whether a put writes by itself now and then, into a file that is unfinished.
+    /// Whether a snapshot is being restored, in which case `put` periodically spills to the incomplete file.
     filling: bool,
-    /// The newest change that was handed over.
+    /// The last revision included in a flush.
     taken: Revision,
-    /// Changes in the file that are gone, but not yet from there.
+    /// Removals not yet included in a flush.
     removed: BTreeSet<Revision>,
-    /// Those of them that were handed over.
+    /// Removals in the in-flight flush.
     leaving: BTreeSet<Revision>,
     /// Bytes in the file.
     durable_bytes: u64,
-    /// Bytes that were not handed over yet, and that are on their way.
+    /// Bytes not yet included in a flush.
     waiting: usize,
     leaving_bytes: usize,
-    /// Bytes of changes that may stay in memory once they are durable.
+    /// Maximum size of the durable changes cached in memory.
     keep: usize,
-    /// How many changes were asked for.
+    /// Number of changes looked up.
     asked: Cell<u64>,
 }
 
 impl DataValues {
-    /// Over a file, all of whose changes come before whatever is put.
+    /// Creates a store backed by `file`, whose last revision is `newest`.
     pub(super) fn over(file: &DataFile, newest: Revision, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
         Ok(DataValues {
             now: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
@@ -56,33 +57,33 @@ impl DataValues {
         })
     }
 
-    /// Over a file that is being made: what is put is written as soon as it is more than there is room for.
+    /// Creates a store for restoring a snapshot into `file`. It spills whenever its buffer is full.
     pub(super) fn filling(file: &DataFile, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
         let values = DataValues::over(file, Revision::default(), options)?;
         Ok(DataValues { filling: true, ..values })
     }
 
-    /// The file is whole.
+    /// Ends restore mode.
     pub(super) fn filled(self) -> DataValues {
         DataValues { filling: false, ..self }
     }
 
-    /// The file.
+    /// The backing data file.
     pub fn file(&self) -> &DataFile {
         self.now.view.file()
     }
 
-    /// Takes out the first thing that went wrong with the file, here or in a view, to say it. What was answered since means nothing.
+    /// Takes the first file error encountered by this store or any of its views. All results since that error are invalid.
     pub fn take_fault(&mut self) -> Option<DataError> {
         self.now.take_fault()
     }
 
-    /// How many changes were asked for, one by one or many at once.
+    /// Total number of changes looked up, individually or in batches.
     pub fn asked(&self) -> u64 {
         self.asked.get()
     }
 
-    /// What reads pages of the history beside the machine.
+    /// Returns a reader for loading history pages on another thread.
     pub fn pages(&self) -> HistoryReader {
         HistoryReader { file: self.file().clone() }
     }
@@ -129,7 +130,7 @@ impl ValueStore for DataValues {
 
     fn put(&mut self, at: Revision, change: KeyChange) {
         if self.filling && !self.is_whole() {
-            // Nobody will want it.
+            // The restore has already failed.
             return;
         }
         self.waiting += self.now.memory.push(at, change);
@@ -162,7 +163,7 @@ impl ValueStore for DataValues {
 
     fn take_unwritten(&mut self) -> UnwrittenChanges {
         let changes = self.now.memory.share(after(self.taken));
-        assert!(self.leaving.is_empty() && self.leaving_bytes == 0, "one flush is on its way at a time");
+        assert!(self.leaving.is_empty() && self.leaving_bytes == 0, "only one flush may be in flight");
         self.taken = self.now.memory.last();
         self.leaving = std::mem::take(&mut self.removed);
         self.leaving_bytes = std::mem::take(&mut self.waiting);
@@ -203,8 +204,8 @@ impl Clone for HistoryReader {
 }
 
 impl HistoryReader {
-    /// The page that is wanted: everything that is still held of the revisions from `want.from` on, up to `want.upto` or until the budget is
-    /// spent, or to the end of what is durable, but no less than the first revision. Asked only for what [`ValueStore::page`] does not have in memory.
+    /// Reads the retained changes from `request.from` until `request.upto`, the budget or the last durable revision is reached.
+    /// The page always covers the first revision. Used only when [`ValueStore::page`] misses memory.
     pub fn read(&self, want: PageRequest) -> Result<Page, DataError> {
         let view = self.file.view()?;
         let (_, head) = view.head()?;

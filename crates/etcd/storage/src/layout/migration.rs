@@ -1,7 +1,7 @@
-//! Migrates a data directory of format 1 or 2 to format 3, with renames only.
+//! Migrates a data directory of format 1 or 2 to format 3, using only renames.
 //!
-//! Each step is durable before the next, and does nothing if it is repeated. The marker moves last, so a start after a crash resumes the
-//! migration. Earlier releases refuse to start as soon as `member/snap` exists, which is the first move.
+//! Each step is idempotent and durable before the next begins. The marker moves last, so a restart after a crash resumes the
+//! migration. Earlier releases refuse to start once `member/snap` exists, which the first move creates.
 
 use super::{MEMBER, RECOVERY_FLAG, etcd_name, has_entries};
 use crate::error::OpenError;
@@ -77,7 +77,8 @@ fn execute(step: Step, data_dir: &Path) -> io::Result<()> {
         .try_for_each(|directory| File::open(directory)?.sync_all())
 }
 
-/// A mount point or a lower layer of an overlay cannot move, and a relative symbolic link would break. Those stay, and `member` links to them.
+/// Mount points and lower overlay layers cannot be renamed, and moving a relative symlink would break it. These stay in place and
+/// are linked from `member`.
 fn move_into_member(data_dir: &Path, name: &str) -> io::Result<()> {
     let (from, to) = (data_dir.join(name), data_dir.join(MEMBER).join(etcd_name(name)));
     let link = || symlink(Path::new("..").join(name), &to);
@@ -119,7 +120,7 @@ mod tests {
 
     fn legacy_member(data_dir: &Path) -> OpenedMemberFolder {
         let disk = Disk::private(data_dir);
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk.clone()) else { panic!("not empty") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk.clone()) else { panic!("expected a blank directory") };
         let entry = Entry { position: Position::new(1, 1), kind: EntryKind::Command, data: "entry".into() };
         let store = blank.create_keyspace(Identity::of(1, NodeId(2)), PROMISE, vec![entry], DataFileCacheSizes::default());
         BirthsFile::open(&disk, NodeId(2), Birth::new(9).unwrap()).unwrap();
@@ -132,7 +133,7 @@ mod tests {
         assert!(data::is_data_file(&data_dir.join("member/snap/db")));
         let disk = Layout::current(data_dir).disk(Disk::private);
         assert_eq!(BirthsFile::read(&disk).unwrap().unwrap().get(NodeId(2)), Birth::new(9));
-        let Ok(BlankOrKeyspaceFolder::Member(store)) = open(disk) else { panic!("the member is gone") };
+        let Ok(BlankOrKeyspaceFolder::Member(store)) = open(disk) else { panic!("expected an existing member") };
         assert_eq!((store.recovered.promise, store.recovered.last), (PROMISE, 1));
     }
 

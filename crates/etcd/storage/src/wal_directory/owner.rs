@@ -1,10 +1,10 @@
-//! The file that names the owner of a log folder.
+//! The file that records the owner of a separate WAL directory.
 //!
 //! ```text
 //!   quorate log folder, format 1
 //!   identity 00000000000000aa00000000000000bb
-//!   number 1f2e3d4c5b6a7988                       the same stands in the data folder's marker
-//!   data /large/m1                                for people: where that was at the last start
+//!   number 1f2e3d4c5b6a7988                       the directory's id, also stored in the data directory's marker
+//!   data /large/m1                                the data directory's path at the last start
 //!   checksum 1f2e3d4c
 //! ```
 
@@ -19,14 +19,13 @@ pub(super) const UNFINISHED: &str = "quorate-log.tmp";
 const FORMAT: u32 = 1;
 const TITLE: &str = "quorate log folder, format ";
 
-/// The owner of a log folder.
+/// The owner of a separate WAL directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LogOwner {
-    /// The member.
     pub(crate) identity: Identity,
-    /// What tells the folder, since its last start, from all others and from copies of itself.
+    /// Rotated at each start, to distinguish the directory from all others and from older copies of itself.
     pub(crate) number: u64,
-    /// Where the member's data was.
+    /// The data directory's path at the last start.
     pub(crate) data: String,
 }
 
@@ -36,7 +35,7 @@ impl LogOwner {
         read(disk, LOG_MARKER, TITLE, FORMAT, LogOwner::parse)
     }
 
-    /// Writes the file, durably.
+    /// Atomically and durably replaces the file.
     pub(super) fn write(&self, disk: &Disk) -> Result<(), Fault> {
         replace_file(disk, UNFINISHED, LOG_MARKER, self.text().as_bytes())
     }
@@ -47,22 +46,22 @@ impl LogOwner {
         sealed(format!("{TITLE}{FORMAT}\nidentity {identity:032x}\nnumber {number:016x}\ndata {data}\n"))
     }
 
-    /// Reads what the file says; `None` if it is damaged.
+    /// Parses the file's contents. Returns `None` if they are corrupt.
     pub(crate) fn parse(text: &str) -> Option<LogOwner> {
-        // A path may hold line breaks.
+        // A path may contain newlines.
         let (said, _) = text.rsplit_once("\nchecksum ")?;
         let mut lines = said.splitn(4, '\n').skip(1);
         let identity = u128::from_str_radix(lines.next()?.strip_prefix("identity ")?, 16).ok()?;
         let number = u64::from_str_radix(lines.next()?.strip_prefix("number ")?, 16).ok()?;
         let data = lines.next()?.strip_prefix("data ")?.to_owned();
         let owner = LogOwner { identity: Identity(identity.to_be_bytes()), number, data };
-        // What it would say, checksum and all, is what it says.
+        // Re-encoding verifies both the format and the checksum.
         (owner.text() == text).then_some(owner)
     }
 }
 
 impl RecordedLogFolder {
-    /// Whether this is the folder, and no copy from before another start.
+    /// Whether `owner` describes the recorded WAL directory, rather than another one or a stale copy.
     pub(crate) fn goes_with(&self, identity: Identity, owner: &LogOwner) -> bool {
         owner.identity == identity && self.numbers.contains(&owner.number)
     }
@@ -70,6 +69,6 @@ impl RecordedLogFolder {
 
 impl fmt::Display for LogOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the log of {}, whose data is in {}", self.identity, self.data)
+        write!(f, "the WAL of {} (data directory {})", self.identity, self.data)
     }
 }

@@ -1,6 +1,6 @@
-//! Commands for a keyspace, and all that can be asked of one.
+//! Random keyspace commands, and queries that cover the observable state.
 
-#![allow(dead_code, reason = "fuzz and the benches use a part")]
+#![allow(dead_code, reason = "fuzz targets and benchmarks use only a subset")]
 
 use bytes::Bytes;
 use consensus::{Chance, Position, StateMachine};
@@ -21,7 +21,7 @@ fn put(chance: &mut Chance, number: u64) -> PutRequest {
     PutRequest { key: key(chance), value: value.into(), lease, ..PutRequest::default() }
 }
 
-/// The `number`-th command of a history. Some of them are refused, which is as good.
+/// Generates command `number` of a history. The keyspace may reject it, which is also a valid test.
 pub(crate) fn command(chance: &mut Chance, number: u64, revision: i64) -> Command {
     match chance.below(30) {
         0..=19 => Command::Put(put(chance, number)),
@@ -53,7 +53,7 @@ pub(crate) fn apply<V: ValueStore>(machine: &mut Keyspace<V>, command: Command) 
     machine.apply(Position::new(epoch.max(1), index + 1), command, &mut Vec::new())
 }
 
-/// All that can be asked of a machine.
+/// Queries the observable state of `machine`, for comparison.
 pub(crate) fn everything<V: ValueStore>(machine: &Keyspace<V>) -> Vec<AnswerOrError> {
     let ask = |query| machine.read(query);
     let mut answers = vec![ask(Query::Members), ask(Query::Leases)];
@@ -68,7 +68,7 @@ pub(crate) fn everything<V: ValueStore>(machine: &Keyspace<V>) -> Vec<AnswerOrEr
         answers.push(ask(Query::HashKv { revision }));
     }
     if let Ok(Answer::Status(mut status)) = ask(Query::Status) {
-        // An estimate of each member's own.
+        // These sizes are member-local estimates.
         (status.db_size, status.db_size_in_use) = (0, 0);
         answers.push(Ok(Answer::Status(status)));
     }

@@ -1,29 +1,29 @@
-//! Joins page writes. redb writes a commit's pages one by one, in no useful order. The kernel takes adjacent pages in one write for a third
-//! of the processor time.
+//! Coalesces page writes. redb writes a commit's pages individually and unordered; writing adjacent pages in one call takes a
+//! third of the CPU time.
 //!
-//! Pages wait in memory until the next sync at the latest. That is safe: without a sync, a power failure may lose any of them anyway.
+//! Pages are buffered until the next sync at the latest. This is safe because a power failure may lose unsynced pages anyway.
 
 use super::{CheckedPages, Failure, PAGE, offset_of};
 use std::ops::Range;
 use std::sync::MutexGuard;
 use storage::DiskOperation;
 
-/// A batch holds at most so many bytes: all pages of one group.
+/// Maximum batch size: one full page group.
 const BATCH_BYTES: usize = 4 << 20;
-/// A longer write saves nothing more.
+/// Maximum size of one write. Larger writes are no more efficient.
 const WRITE_BYTES: usize = 256 << 10;
-/// After so many small batches in a row, the memory of a large one is given back.
+/// Number of consecutive small batches after which the buffer is freed.
 const SMALL_BATCHES_MAX: u64 = 4;
 
 impl CheckedPages {
-    /// Takes whole pages, from page `first` on. They replace earlier contents that still wait.
+    /// Buffers whole pages starting at page `first`, superseding earlier buffered versions.
     pub(super) fn add_to_batch(&self, first: u64, pages: &[u8]) -> Result<(), Failure> {
         if self.batch().len() + pages.len() > BATCH_BYTES {
             self.write_batch()?;
         }
         let mut batch = self.batch();
         let places = (batch.len()..batch.len() + pages.len()).step_by(PAGE);
-        // Room for all at once: growing would copy. Memory that is not touched costs nothing.
+        // Reserve the full capacity up front to avoid reallocation. Untouched memory costs nothing.
         let room = BATCH_BYTES.saturating_sub(batch.len());
         batch.reserve_exact(room);
         batch.extend_from_slice(pages);
@@ -31,13 +31,14 @@ impl CheckedPages {
         Ok(())
     }
 
-    /// To be called before pages are read. Only the writing transaction reads pages that wait, so other readers never wait for the batch.
+    /// Must be called before reading `pages`. Only the write transaction reads buffered pages, so other readers never block on
+    /// the batch.
     pub(super) fn write_batch_if_it_has(&self, pages: Range<u64>) -> Result<(), Failure> {
         let has_one = self.state().batched.range(pages).next().is_some();
         if has_one { self.write_batch() } else { Ok(()) }
     }
 
-    /// Writes the pages that wait, in order.
+    /// Writes the buffered pages in file order.
     pub(super) fn write_batch(&self) -> Result<(), Failure> {
         let mut batch = self.batch();
         let pages: Vec<(u64, usize)> = self.state().batched.iter().map(|(&page, &place)| (offset_of(page), place)).collect();
@@ -49,7 +50,7 @@ impl CheckedPages {
         }
         let mut state = self.state();
         state.batched.clear();
-        // Under load a large batch comes again soon. New memory for it would cost a page fault for each page.
+        // Keep the buffer under load: a new allocation would incur a page fault per page.
         state.small_batches = if batch.len() > WRITE_BYTES { 0 } else { state.small_batches + 1 };
         if state.small_batches > SMALL_BATCHES_MAX {
             *batch = Vec::new();
@@ -59,7 +60,7 @@ impl CheckedPages {
     }
 
     pub(super) fn batch(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.0.batch.lock().expect("no thread panics while it holds the batch")
+        self.0.batch.lock().expect("batch lock poisoned")
     }
 }
 
@@ -91,7 +92,7 @@ mod tests {
         assert_eq!(read(&pages), [1, 2, 1, 1]);
         write(first + 2, 1, 3);
         pages.sync_data().unwrap();
-        let Ok(opened) = CheckedPages::open(disk.open("pages").unwrap(), identity) else { panic!("the file does not open") };
+        let Ok(opened) = CheckedPages::open(disk.open("pages").unwrap(), identity) else { panic!("failed to reopen the file") };
         assert_eq!(read(&opened), [1, 2, 3, 1]);
     }
 }

@@ -1,41 +1,41 @@
-//! Blocks of zeros that redb writes into free pages while space is released. They are noted, and do not reach the disk.
+//! Intercepts the zero-filled blocks that redb writes during a free space probe. They are recorded instead of written to disk.
 
 use super::{BLOCK_HEAD, BLOCKS, CheckedPages, PAGE};
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// The blocks that were noted.
+/// The intercepted filler blocks.
 #[derive(Default)]
 pub(super) struct ElidedZeroBlocks {
-    /// By where redb has put them: length and beginning. redb may read one again.
+    /// Maps each block's offset to its length and leading bytes, because redb may read it back.
     blocks: HashMap<u64, (usize, [u8; BLOCK_HEAD])>,
-    /// Where the last small one is.
+    /// Highest offset of a small block.
     last: u64,
 }
 
 impl CheckedPages {
-    /// The length that redb has set.
+    /// The logical file length set by redb.
     pub(in super::super) fn length(&self) -> u64 {
         self.state().length
     }
 
-    /// From now on blocks of zeros are noted.
+    /// Starts intercepting filler blocks.
     pub(in super::super) fn note_filler(&self) {
         self.state().filler = Some(ElidedZeroBlocks::default());
     }
 
-    /// Where the last small block is that redb has written.
+    /// Highest offset at which redb has written a small filler block.
     pub(in super::super) fn last_filler(&self) -> u64 {
         self.state().filler.as_ref().map_or(0, |filler| filler.last)
     }
 
-    /// From now on everything is written again. Returns where redb has put the blocks.
+    /// Stops intercepting and returns the byte ranges of the filler blocks.
     pub(in super::super) fn take_filler(&self) -> impl Iterator<Item = Range<u64>> + use<> {
         let filler = self.state().filler.take().unwrap_or_default();
         filler.blocks.into_iter().map(|(offset, (bytes, _))| offset..offset + bytes as u64)
     }
 
-    /// Whether this is a block to be noted.
+    /// Intercepts the write if it is a filler block. Returns whether it did.
     pub(super) fn write_filler(&self, offset: u64, data: &[u8]) -> bool {
         let is_noting = BLOCKS.contains(&data.len()) && self.state().filler.is_some();
         let Some((head, zeros)) = data.split_first_chunk().filter(|_| is_noting) else { return false };
@@ -51,7 +51,7 @@ impl CheckedPages {
         true
     }
 
-    /// Whether this is a block that was noted.
+    /// Serves the read if it is for an intercepted block. Returns whether it did.
     pub(super) fn read_filler(&self, offset: u64, out: &mut [u8]) -> bool {
         let Some(&(_, head)) = self.state().filler.as_ref().and_then(|filler| filler.blocks.get(&offset)) else { return false };
         out.fill(0);

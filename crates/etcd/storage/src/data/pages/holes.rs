@@ -1,25 +1,25 @@
-//! Free pages that wait to become holes. A page that is written meanwhile is in use again, and waits no more.
+//! Queues free pages for hole punching. Writing to a page removes it from the queue.
 
 use super::{CheckedPages, GROUP, PAGE, offset_of, place};
 use std::io;
 use std::ops::Range;
 
 impl CheckedPages {
-    /// Takes ranges of redb's bytes that are free. What lies behind its first `used_bytes` is free, too.
+    /// Queues the `free` ranges of redb's logical file, and everything past `used_bytes`.
     pub(in super::super) fn note_free(&self, free: impl Iterator<Item = Range<u64>>, used_bytes: u64) -> io::Result<()> {
-        // What still waits in the batch would fill a hole again.
+        // Write buffered pages first, or they could refill a hole.
         let length = self.unless_failed(CheckedPages::write_batch).and_then(|()| self.0.file.len())?;
-        // redb gives up free pages at its end by shortening its length. The file stays as long as it was.
+        // redb releases trailing free pages by reducing its logical length, but the physical file never shrinks.
         for bytes in free.map(|bytes| bytes.start..bytes.end.min(used_bytes)).chain(std::iter::once(used_bytes..length)) {
             let (mut page, end) = (bytes.start.div_ceil(PAGE as u64), bytes.end / PAGE as u64);
             while page < end && offset_of(page) < length {
-                // The page of checksums between two groups stays.
+                // Skip the checksum page between two groups.
                 let count = (end - page).min(GROUP - place(page).1 as u64);
                 self.state().free.insert(offset_of(page)..length.min(offset_of(page) + count * PAGE as u64));
                 page += count;
             }
         }
-        // What is a hole already need not become one.
+        // Skip existing holes.
         let mut offset = 0;
         while offset < length {
             let written = self.0.file.written(offset)?;
@@ -32,9 +32,9 @@ impl CheckedPages {
         Ok(())
     }
 
-    /// Makes one hole of at most `bytes_max`, and returns its size: 0 if nothing waits. After an error nothing waits.
+    /// Punches one hole of at most `bytes_max` and returns its size, or 0 if the queue is empty. An error clears the queue.
     pub(in super::super) fn punch(&self, bytes_max: u64) -> io::Result<u64> {
-        // Held while the hole is made: every page goes through the batch, so none reaches the file meanwhile.
+        // All page writes go through the batch, so holding its lock excludes them while the hole is punched.
         let _batch = self.batch();
         let mut state = self.state();
         let Some(first) = state.free.first() else { return Ok(0) };
