@@ -1,4 +1,4 @@
-//! What it costs to turn requests into entries and back, and appends into what travels between members.
+//! Benchmarks for encoding and decoding requests, log entries and append messages.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, NodeId, Position};
@@ -14,10 +14,10 @@ use std::hint::black_box;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Entries in an append.
+/// Entries per append.
 const BATCH: u64 = 100;
 
-/// The id of a request: as large as they are.
+/// A request id of realistic magnitude.
 const REQUEST: u64 = 0x1234_5678_9abc_def0;
 
 fn put() -> Command {
@@ -43,7 +43,7 @@ fn entries(criterion: &mut Criterion) {
     group.bench_function("encode a put", |bencher| bencher.iter(|| codec::encode(REQUEST, black_box(&command))));
     let entry = entry(1);
     group.bench_function("decode a put", |bencher| {
-        bencher.iter(|| codec::decode(black_box(&entry)).expect("it was encoded here"))
+        bencher.iter(|| codec::decode(black_box(&entry)).expect("decode entry"))
     });
     group.finish();
 }
@@ -55,7 +55,7 @@ fn requests(criterion: &mut Criterion) {
         pb::PutRequest { key: "/registry/pods/default/000000000001".into(), value: vec![7; 256].into(), ..Default::default() };
     let bytes = Bytes::from(put.encode_to_vec());
     group.bench_function("decode a client's put", |bencher| {
-        bencher.iter(|| PutRequest::from(pb::PutRequest::decode(bytes.clone()).expect("it was encoded here")));
+        bencher.iter(|| PutRequest::from(pb::PutRequest::decode(bytes.clone()).expect("decode request")));
     });
     group.finish();
 }
@@ -64,7 +64,7 @@ fn appends(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("append of a hundred entries");
     group.throughput(Throughput::Elements(BATCH));
     let (first, second) = (append(0), append(BATCH));
-    // The first append on a stream is a full message; those that follow say only what is new.
+    // The first append on a stream is a full message. Later ones use the compact encoding.
     let started = || {
         let mut encoder = msgapp::Encoder::new();
         encoder.encode(&first, &mut BytesMut::new());
@@ -93,7 +93,7 @@ fn appends(criterion: &mut Criterion) {
     group.bench_function("decode", |bencher| {
         bencher.iter_batched(
             started,
-            |mut decoder| decoder.decode(&mut &bytes[..]).expect("it was encoded here"),
+            |mut decoder| decoder.decode(&mut &bytes[..]).expect("decode append"),
             BatchSize::SmallInput,
         );
     });

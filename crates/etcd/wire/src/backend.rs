@@ -1,21 +1,21 @@
-//! The rows of a Go member's database file, which holds everything except its log. The same file is its snapshot.
+//! Rows of Go etcd's backend file, which holds all state except the log and also serves as its snapshot.
 //!
 //! ```text
-//!   alarm            AlarmMember → nothing
+//!   alarm            AlarmMember → empty
 //!   auth             authEnabled → 0 or 1, authRevision → u64
 //!   authRoles        name → authpb.Role
 //!   authUsers        name → authpb.User
 //!   cluster          clusterVersion → text
-//!   key              main u64 │ _ │ sub u64 [│ t: deleted] → mvccpb.KeyValue           by `keyspace::etcd_row`
+//!   key              main u64 │ _ │ sub u64 [│ t: tombstone] → mvccpb.KeyValue         see `keyspace::etcd_row`
 //!   lease            id u64 → leasepb.Lease
 //!   members          id in hex → JSON                                                  since 3.5
 //!   members_removed  id in hex → "removed"
-//!   meta             consistent_index → u64: the last entry whose effect is here
+//!   meta             consistent_index → u64: the last applied entry
 //!                    finishedCompactRev, scheduledCompactRev → a revision
 //!                    term → u64, confState → JSON                                      since 3.5
 //! ```
 //!
-//! Numbers are big-endian. Source: `server/storage/schema` of etcd.
+//! Integers are big-endian. Source: etcd's `server/storage/schema`.
 
 pub(crate) mod auth;
 mod contents;
@@ -26,15 +26,15 @@ use crate::buckets::{ConfState, alarm, number};
 use crate::json::{self, Member};
 use keyspace::{LeaseTerms, SnapshotHead};
 
-/// The bucket of all keys and their history.
+/// Name of the bucket that holds all keys and their history.
 pub const KEYS: &str = "key";
 
-/// A bucket.
+/// The contents of a bbolt bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct EncodedBucket {
-    /// Its name.
+    /// The bucket name.
     pub name: &'static str,
-    /// Keys and values, in order.
+    /// Key-value pairs, sorted by key.
     pub rows: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
@@ -50,7 +50,7 @@ fn big(number: u64) -> Vec<u8> {
     number.to_be_bytes().to_vec()
 }
 
-/// The buckets before the keys, in order.
+/// Encodes the buckets that sort before `key`, in order.
 pub fn before_keys(head: &SnapshotHead) -> [EncodedBucket; 5] {
     let version = head.cluster_version.iter().map(|version| (b"clusterVersion".to_vec(), version.clone().into_bytes()));
     let [auth, roles, users] = auth::buckets(&head.auth);
@@ -58,7 +58,7 @@ pub fn before_keys(head: &SnapshotHead) -> [EncodedBucket; 5] {
     [alarms, auth, roles, users, EncodedBucket::new("cluster", version)]
 }
 
-/// The buckets behind them, in order.
+/// Encodes the buckets that sort after `key`, in order.
 pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [EncodedBucket; 4] {
     let member = |member: &keyspace::Member| {
         (format!("{:x}", member.id).into_bytes(), json::to_string(&Member::from(member.clone())).into_bytes())
@@ -69,7 +69,7 @@ pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Encode
         (b"term".to_vec(), big(head.applied.epoch)),
     ];
     if let Ok(compacted @ 1..) = u64::try_from(head.compacted) {
-        // What a compaction has left to remove may still be there, as in a Go member's file after a crash, and means as little.
+        // Unswept rows may remain. They are harmless, as in a Go member's file after a crash.
         let revision = [&compacted.to_be_bytes()[..], b"_", &[0; 8]].concat();
         meta.extend([&b"finishedCompactRev"[..], b"scheduledCompactRev"].map(|key| (key.to_vec(), revision.clone())));
     }
@@ -84,7 +84,7 @@ pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Encode
     ]
 }
 
-/// leasepb.Lease.
+/// Encodes a leasepb.Lease.
 fn lease(id: i64, terms: LeaseTerms) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (field, value) in (1..).zip([id, terms.ttl, terms.remaining_ttl]) {

@@ -18,12 +18,12 @@ use thiserror::Error;
 /// The term of a cluster's first entries.
 pub const FIRST_TERM: u64 = 1;
 
-/// A member as `--initial-cluster` names it.
+/// A member listed in `--initial-cluster`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MemberSpec {
-    /// Its name.
+    /// The member name.
     pub name: String,
-    /// Where peers find it, in order of text.
+    /// Peer URLs, sorted lexicographically.
     pub peer_urls: Vec<Url>,
 }
 
@@ -38,41 +38,41 @@ pub struct Bootstrap {
     pub entries: Vec<Entry>,
     /// Term 1, no vote, all entries committed.
     pub promise: Promise,
-    /// All members vote. In force once the entries are applied.
+    /// All members are voters. Takes effect once the entries are applied.
     pub configuration: Configuration,
 }
 
 /// An error in `--initial-cluster`.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum InitialClusterError {
-    /// Nobody.
-    #[error("names no member; write name=http://host:port, separated by commas")]
+    /// The list is empty.
+    #[error("lists no members: expected comma-separated name=http://host:port")]
     Empty,
-    /// A part without `=`, or with nothing before it.
-    #[error("{0:?} does not say whose URL it is; write name=http://host:port")]
+    /// An item lacks `=` or has an empty name.
+    #[error("{0:?} has no member name: expected name=http://host:port")]
     NameMissing(String),
-    /// Not a URL.
-    #[error("the URL of {name:?}: {source}")]
+    /// An invalid URL.
+    #[error("invalid URL for {name:?}: {source}")]
     Url {
-        /// Whose.
+        /// The member name.
         name: String,
-        /// What is wrong with it.
+        /// The parse error.
         source: UrlError,
     },
-    /// A URL that is there twice.
-    #[error("{url} is named twice, for {first:?} and for {second:?}; each URL belongs to one member")]
+    /// A duplicate URL.
+    #[error("{url} is listed for both {first:?} and {second:?}: peer URLs must be unique")]
     Duplicate {
         /// The URL.
         url: String,
-        /// Whose.
+        /// The first member with this URL.
         first: String,
-        /// Whose, too.
+        /// The second member with this URL.
         second: String,
     },
 }
 
-/// The members that a text like `m1=http://a:2380,m2=http://b:2380` names, by name. A member with several URLs is named several
-/// times.
+/// Parses a list such as `m1=http://a:2380,m2=http://b:2380` into members sorted by name. A member with several URLs appears once
+/// per URL.
 pub fn parse_initial_cluster(text: &str) -> Result<Vec<MemberSpec>, InitialClusterError> {
     let mut members: SmallMap<String, Vec<Url>> = SmallMap::new();
     let mut owners: SmallMap<String, String> = SmallMap::new();
@@ -97,7 +97,7 @@ pub fn parse_initial_cluster(text: &str) -> Result<Vec<MemberSpec>, InitialClust
     Ok(specs.collect())
 }
 
-/// The id of a member: of a new cluster's first ones without a time, of one that is added later with the unix seconds of that.
+/// Computes a member id. `added` is `None` for initial members, and the Unix time in seconds for members added later.
 pub fn member_id<'a>(peer_urls: impl IntoIterator<Item = &'a str>, token: &str, added: Option<u64>) -> NodeId {
     let mut urls: Vec<&str> = peer_urls.into_iter().collect();
     urls.sort_unstable();
@@ -112,7 +112,7 @@ pub fn member_id<'a>(peer_urls: impl IntoIterator<Item = &'a str>, token: &str, 
     NodeId(first_number(hash))
 }
 
-/// The id of a cluster.
+/// Computes the cluster id from the initial member ids.
 pub fn cluster_id(members: &SmallSet<NodeId>) -> u64 {
     let mut hash = Sha1::new();
     for id in members {
@@ -127,11 +127,11 @@ fn first_number(hash: Sha1) -> u64 {
     u64::from_be_bytes(*first)
 }
 
-/// The beginning of a cluster of these members, of whom no two share a URL (see [`parse_initial_cluster`]).
+/// Computes the initial state of a cluster. Members must not share URLs (see [`parse_initial_cluster`]).
 pub fn bootstrap(cluster: &[MemberSpec], token: &str) -> Bootstrap {
     let members: SmallMap<NodeId, &MemberSpec> =
         cluster.iter().map(|spec| (member_id(spec.peer_urls.iter().map(Url::as_str), token, None), spec)).collect();
-    assert_eq!(members.len(), cluster.len(), "members without a URL of their own: {cluster:?}");
+    assert_eq!(members.len(), cluster.len(), "members have identical peer URLs: {cluster:?}");
 
     let ids: SmallSet<NodeId> = members.keys().copied().collect();
     let entries: Vec<Entry> = members.iter().zip(1..).map(|((&id, spec), index)| entry(id, spec, index)).collect();
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn errors_name_what_is_wrong() {
         for (text, error) in [
-            ("", "names no member; write name=http://host:port, separated by commas"),
+            ("", "lists no members: expected comma-separated name=http://host:port"),
             ("http://a:1", r#""http://a:1" does not say whose URL it is; write name=http://host:port"#),
             ("=http://a:1", r#""=http://a:1" does not say whose URL it is; write name=http://host:port"#),
             ("m1=a:1", r#"the URL of "m1": "a:1" must begin with http://, https://, unix:// or unixs://"#),

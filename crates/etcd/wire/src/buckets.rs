@@ -1,20 +1,20 @@
-//! The non-key contents of a Go member's file that etcd's Hash covers. These are bbolt's buckets in order of name: for each, its
-//! name and then the key and value of each row.
+//! The non-key contents of Go etcd's backend file that the Hash RPC covers. These are the bbolt buckets sorted by name, each as
+//! its name followed by the key and value of every row.
 //!
 //! ```text
 //!   alarm auth authRoles authUsers cluster   │ key │   lease members members_removed meta
-//!   before_keys                              │     │   behind_keys
+//!   before_keys                              │     │   after_keys
 //! ```
 //!
-//! It holds while the members are those who founded the cluster: etcd 3.5.1 to 3.5.19 keep of a
-//! member whatever was written first, and of one that was added that is less than what is known of it later.
+//! The result matches etcd's only while the cluster has its initial members. etcd 3.5.1 to 3.5.19 keep the first record written
+//! for a member, and for an added member that record lacks attributes that become known later.
 
 use crate::backend::{EncodedBucket, auth};
 use crate::json::{self, Member};
 use keyspace::{Alarm, AlarmKind, AuthStore, MembersAnswer};
 use serde::Serialize;
 
-/// What a bucket `members` has of a founder: no client URLs, which came later.
+/// Encodes the `members` row of an initial member. It omits the client URLs, which are published later.
 fn founder(member: &keyspace::Member) -> Vec<u8> {
     json::to_string(&Member { client_urls: Vec::new(), ..Member::from(member.clone()) }).into_bytes()
 }
@@ -36,7 +36,7 @@ impl ConfState {
     }
 }
 
-/// The buckets before the keys.
+/// Returns the hash input for the buckets that sort before `key`.
 pub fn before_keys(alarms: &[Alarm], users_and_roles: &AuthStore, cluster_version: Option<&str>) -> Vec<u8> {
     let mut bytes = b"alarm".to_vec();
     let mut rows: Vec<Vec<u8>> = alarms.iter().map(alarm).collect();
@@ -54,8 +54,8 @@ pub fn before_keys(alarms: &[Alarm], users_and_roles: &AuthStore, cluster_versio
     bytes
 }
 
-/// The buckets behind them. `leases` by id, each with the seconds that it was granted for; `compacted`: the last compaction, below zero
-/// before the first.
+/// Returns the hash input for the buckets that sort after `key`. `leases` yields (id, granted TTL in seconds) in id order.
+/// `compacted` is the compact revision, negative before the first compaction.
 pub fn behind_keys(leases: impl Iterator<Item = (i64, i64)>, members: &MembersAnswer, compacted: i64) -> Vec<u8> {
     let mut bytes = b"lease".to_vec();
     for (id, ttl) in leases {
@@ -92,7 +92,7 @@ pub fn behind_keys(leases: impl Iterator<Item = (i64, i64)>, members: &MembersAn
     bytes
 }
 
-/// An AlarmMember; the value is empty.
+/// Encodes an AlarmMember as a row key. The row's value is empty.
 pub(crate) fn alarm(raised: &Alarm) -> Vec<u8> {
     let mut bytes = Vec::new();
     number(1, raised.member, &mut bytes);
@@ -105,7 +105,7 @@ pub(crate) fn alarm(raised: &Alarm) -> Vec<u8> {
     bytes
 }
 
-/// A number in protobuf; zero is left out.
+/// Encodes a protobuf varint field, omitting zero.
 pub(crate) fn number(field: u32, number: u64, bytes: &mut Vec<u8>) {
     if number != 0 {
         prost::encoding::uint64::encode(field, &number, bytes);
@@ -116,7 +116,7 @@ pub(crate) fn number(field: u32, number: u64, bytes: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    /// As read from the file of a Go member.
+    /// The expected bytes come from a Go member's file.
     #[test]
     fn a_founders_buckets_are_gos() {
         let alarm = Alarm { alarm: AlarmKind::NoSpace, member: 1 };

@@ -1,13 +1,13 @@
 //! Converts between commands and the bytes of log entries.
 //!
-//! | entry | bytes | says |
+//! | entry | data | meaning |
 //! |---|---|---|
-//! | normal | none | nothing: a new leader's first entry |
-//! | normal | InternalRaftRequest | one of many requests, under the id in its header |
-//! | normal | v2 Request | a member's attributes or the cluster's version, which 3.5 writes so |
-//! | configuration | raftpb.ConfChange | a change of the members ([`crate::conf_change`]) |
+//! | normal | empty | no-op: a new leader's first entry |
+//! | normal | InternalRaftRequest | a request, with its id in the header |
+//! | normal | v2 Request | member attributes or the cluster version, as written by 3.5 |
+//! | configuration | raftpb.ConfChange | a membership change ([`crate::conf_change`]) |
 //!
-//! A request *is* the command, so a follower forwards to its leader the very bytes that go into the log.
+//! A request *is* the command, so a follower forwards exactly the bytes that the leader appends.
 
 mod auth;
 mod deep;
@@ -26,13 +26,13 @@ use prost::Message as _;
 /// A decoded log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DecodedEntry {
-    /// The id of the request that it came from, if it names one.
+    /// The id of the originating request, if any.
     pub id: Option<u64>,
-    /// `None`: nothing that would change anything.
+    /// `None` for a no-op.
     pub command: Option<Command>,
 }
 
-/// Who reads the entry that carries a command.
+/// Returns the kind of entry that carries `command`.
 pub fn kind(command: &Command) -> EntryKind {
     match command.wanted() {
         Command::Member(_) => EntryKind::Configuration,
@@ -40,9 +40,9 @@ pub fn kind(command: &Command) -> EntryKind {
     }
 }
 
-/// An entry's data, as Go etcd 3.6 would write it for the request `id`. Members of 3.5 and newer can apply it.
+/// Encodes entry data as Go etcd 3.6 would for request `id`. etcd 3.5 and newer can apply it.
 ///
-/// Panics on [`Command::Unsupported`], which nobody proposes.
+/// Panics on [`Command::Unsupported`], which is never proposed.
 pub fn encode(id: u64, command: &Command) -> Bytes {
     let (caller, command) = match command {
         Command::By(caller, command) => (Some(caller), &**command),
@@ -100,21 +100,21 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
             request.cluster_version_set = Some(membershippb::ClusterVersionSetRequest { ver: version.clone() });
         }
         Command::Put(_) | Command::Member(_) | Command::By(..) => {
-            unreachable!("encode() has taken care of {command:?}")
+            unreachable!("{command:?} is handled by encode()")
         }
-        Command::Unsupported(name) => panic!("nobody proposes {name}"),
+        Command::Unsupported(name) => panic!("unsupported command {name} must not be proposed"),
     }
     request
 }
 
-/// What an entry of the log says.
+/// Decodes a log entry.
 ///
-/// An error is fatal for a member: who passes over an entry that others apply is no longer like them.
+/// An error is fatal: a member that skips an entry which the others apply diverges from them.
 pub fn decode(entry: &Entry) -> Result<DecodedEntry, Malformed> {
     decode_data(entry.kind, &entry.data)
 }
 
-/// What an entry's data says; also what a follower forwards.
+/// Decodes the data of a log entry or a forwarded proposal.
 pub fn decode_data(kind: EntryKind, data: &Bytes) -> Result<DecodedEntry, Malformed> {
     match kind {
         EntryKind::Command if data.is_empty() => Ok(DecodedEntry::default()),
@@ -130,7 +130,7 @@ fn decode_request(data: &Bytes) -> Result<DecodedEntry, Malformed> {
     if let Some((id, caller, request)) = put::decode(data) {
         return Ok(DecodedEntry { id: named(id), command: Some(by(caller, Command::Put(request))) });
     }
-    // As in etcd: what does not parse as the one is the other. A v2 request never parses as an InternalRaftRequest, see there.
+    // As in etcd, fall back to a v2 request. A v2 request never parses as an InternalRaftRequest (see its definition).
     match InternalRaftRequest::decode(data.clone()) {
         Ok(InternalRaftRequest { v2: Some(request), .. }) => decode_v2(request),
         Ok(request) => {
@@ -158,12 +158,12 @@ fn decode_v2(request: pb::Request) -> Result<DecodedEntry, Malformed> {
     Ok(DecodedEntry { id: named(request.id()), command: v2::command(request)? })
 }
 
-/// No request has the id 0.
+/// Request id 0 means none.
 fn named(id: u64) -> Option<u64> {
     if id == 0 { None } else { Some(id) }
 }
 
-/// The command in a request; `None` if it changes nothing.
+/// Extracts the command from a request. Returns `None` for a no-op.
 fn command(mut request: InternalRaftRequest) -> Result<Option<Command>, Malformed> {
     Ok(Some(if let Some(put) = request.put.take() {
         Command::Put(put.into())
@@ -201,7 +201,6 @@ fn command(mut request: InternalRaftRequest) -> Result<Option<Command>, Malforme
     }))
 }
 
-/// A command, and who asks for it.
 fn by(caller: Option<Caller>, command: Command) -> Command {
     match caller {
         Some(caller) => Command::By(caller, Box::new(command)),

@@ -1,4 +1,4 @@
-//! Changes of the members, as log entries carry them: raftpb.ConfChange, whose context is JSON.
+//! Log encoding of membership changes: raftpb.ConfChange with a JSON context.
 //!
 //! | change | type | context |
 //! |---|---|---|
@@ -21,17 +21,17 @@ const REMOVE_NODE: u32 = 1;
 const UPDATE_NODE: u32 = 2;
 const ADD_LEARNER_NODE: u32 = 3;
 
-/// A change under the id of the request that caused it; 0 in the entries that a cluster begins with.
+/// A membership change with its request id.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfChange {
-    /// The request's id.
+    /// The request id, or 0 in bootstrap entries.
     pub id: u64,
-    /// What changes.
+    /// The membership change.
     pub change: MemberChange,
 }
 
 impl ConfChange {
-    /// An entry's data, as 3.5 writes it: numbers even if zero, the context only if there is one.
+    /// Encodes entry data as etcd 3.5 does: integers are written even if zero, the context only if non-empty.
     pub fn encode(&self) -> Bytes {
         let context = context(&self.change);
         let kind = match &self.change {
@@ -51,7 +51,7 @@ impl ConfChange {
         out.freeze()
     }
 
-    /// Reads an entry's data. `None` for a change that changes nothing (etcd writes node 0 over one that it found invalid).
+    /// Decodes entry data. The change is `None` for a no-op: etcd sets the node id of an invalid change to 0.
     pub fn decode(data: &[u8]) -> Result<(u64, Option<MemberChange>), Malformed> {
         let conf_change =
             pb::ConfChange::decode(data).map_err(|source| Malformed::Protobuf { what: "raftpb.ConfChange", source })?;
@@ -63,7 +63,7 @@ impl ConfChange {
         let change = match kind {
             REMOVE_NODE => MemberChange::Remove { id: node },
             ADD_NODE | ADD_LEARNER_NODE | UPDATE_NODE => {
-                let context: DecodedChangeContext = json::from_slice("a changed member", conf_change.context())?;
+                let context: DecodedChangeContext = json::from_slice("a ConfChange context", conf_change.context())?;
                 if context.member.id != node {
                     return Err(Malformed::OtherMember { node, context: context.member.id });
                 }
@@ -86,7 +86,7 @@ struct DecodedChangeContext {
     becomes_voter: bool,
 }
 
-/// The context of an addition. The second field is Quorate's own; Go members ignore it.
+/// The context of an addition. `becomesVoter` is a Quorate extension that Go members ignore.
 #[derive(Serialize)]
 struct AdditionContext {
     #[serde(flatten)]
@@ -107,7 +107,7 @@ impl DecodedChangeContext {
     }
 }
 
-/// A promotion's context, which names no URLs.
+/// The context of a promotion, which has no URLs.
 #[derive(Serialize)]
 struct PromotionContext {
     id: u64,
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn node_zero_changes_nothing() {
         assert_eq!(ConfChange::decode(&[0x08, 5, 0x10, 0, 0x18, 0]), Ok((5, None)));
-        // 3.7 leaves zeros out.
+        // etcd 3.7 omits zero fields.
         assert_eq!(ConfChange::decode(&[]), Ok((0, None)));
     }
 

@@ -1,7 +1,7 @@
-//! The errors that clients get: etcd's texts and gRPC codes, as of 3.5.16.
+//! Client-facing errors: etcd's messages and gRPC codes, as of 3.5.16.
 //!
-//! The texts are interface. clientv3 tells errors apart by them, and retries a write only after texts that promise that nothing
-//! was sent.
+//! The messages are part of the API. clientv3 identifies errors by their text, and retries a write only after errors that
+//! guarantee it was not sent.
 
 use core::fmt;
 use keyspace::KeyspaceError;
@@ -31,14 +31,14 @@ pub enum Code {
 
 macro_rules! known {
     ($($name:ident $code:ident $text:literal)*) => {
-        /// An error that etcd's clients know.
+        /// An error that etcd clients recognize.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum KnownError {
             $(#[doc = $text] $name,)*
         }
 
         impl KnownError {
-            /// All of them.
+            /// All variants.
             pub const ALL: &[KnownError] = &[$(KnownError::$name),*];
 
             /// The gRPC code.
@@ -48,7 +48,7 @@ macro_rules! known {
                 }
             }
 
-            /// The text, word for word.
+            /// etcd's exact message.
             pub fn text(self) -> &'static str {
                 match self {
                     $(KnownError::$name => concat!("etcdserver: ", $text),)*
@@ -65,7 +65,7 @@ known! {
     LeaseProvided InvalidArgument "lease is provided"
     TooManyOps InvalidArgument "too many operations in txn request"
     DuplicateKey InvalidArgument "duplicate key given in txn request"
-    InvalidSortOption InvalidArgument "invalid sort option" // 3.6 and later; 3.5 does not look
+    InvalidSortOption InvalidArgument "invalid sort option" // since 3.6; 3.5 does not validate it
     Compacted OutOfRange "mvcc: required revision has been compacted"
     FutureRevision OutOfRange "mvcc: required revision is a future revision"
     NoSpace ResourceExhausted "mvcc: database space exceeded"
@@ -132,12 +132,12 @@ known! {
 }
 
 impl KnownError {
-    /// The error that a text stands for.
+    /// Looks up an error by its message.
     pub fn of(text: &str) -> Option<KnownError> {
         KnownError::ALL.iter().copied().find(|known| known.text() == text)
     }
 
-    /// The error that the keyspace means; `None` for what etcd has no error for.
+    /// Maps a keyspace error. Returns `None` if etcd has no equivalent.
     fn of_keyspace(error: &KeyspaceError) -> Option<KnownError> {
         Some(match error {
             KeyspaceError::EmptyKey => KnownError::EmptyKey,
@@ -169,7 +169,7 @@ impl KnownError {
 pub struct ClientError {
     /// The gRPC code.
     pub code: Code,
-    /// The text.
+    /// The error message.
     pub text: Cow<'static, str>,
 }
 

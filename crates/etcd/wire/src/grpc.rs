@@ -1,12 +1,13 @@
-//! One implementation of gRPC calls for all methods. It treats messages as bytes; only a message's type knows how to encode and decode it.
+//! A type-erased implementation of gRPC calls, shared by all methods. It handles messages as bytes and leaves encoding to the
+//! message types.
 //!
 //! ```text
 //!   HTTP/2 ◀─────────── bytes ──▶ server::CallHandler ◀── message ──▶ a service of `pb`
-//!   HTTP/2 ◀─▶ tonic ◀─ bytes ──▶ client::Client      ◀── message ──▶ who calls
+//!   HTTP/2 ◀─▶ tonic ◀─ bytes ──▶ client::Client      ◀── message ──▶ the caller
 //! ```
 //!
-//! tonic's own generated code would be compiled anew for each method and each type of connection. The server does not use tonic's
-//! framing either: its buffers keep the size of a stream's largest message, and cannot be charged to a budget.
+//! tonic's generated code would be monomorphized for each method and connection type. The server does not use tonic's framing
+//! either: its buffers keep the size of a stream's largest message, and cannot be charged to a budget.
 
 pub mod client;
 pub mod server;
@@ -22,26 +23,26 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 use tonic::codegen::BoxStream;
 use tonic::codegen::tokio_stream::{Stream, StreamExt};
 
-/// Before each message stand a byte that says whether it is compressed, and four for its length.
+/// Size of the gRPC message prefix: a compression flag byte and a 4-byte length.
 pub const PREFIX_BYTES: usize = 5;
 
-/// So much room a message has at first. Most are smaller, and a hundred thousand streams may be open.
+/// Initial buffer size per message. Most messages are smaller, and 100,000 streams may be open.
 const BUFFER_BYTES: usize = 512;
-/// What is encoded of a stream before it goes to the connection: tonic's own figure.
+/// Bytes of a stream to encode before yielding them to the connection. This is tonic's default.
 const YIELD_BYTES: usize = 32 << 10;
 
-/// A message of a service.
+/// A gRPC request or response message.
 pub trait Message: Send + Sync + 'static {
-    /// Reads it. Its keys and values are slices of `bytes`.
+    /// Decodes a message. Its keys and values are slices of `bytes`.
     fn read(bytes: Bytes) -> Result<Self, DecodeError>
     where
         Self: Sized;
 
-    /// Writes it, behind its [`PREFIX_BYTES`].
+    /// Encodes the message, including its prefix of [`PREFIX_BYTES`].
     fn framed(&self) -> Vec<u8>;
 }
 
-/// Says of each type how it is read and written: here, once, and not in every crate that does so.
+/// Implements `Message` per type, so that the codec is compiled once, here, instead of in every dependent crate.
 macro_rules! messages {
     ($($message:ty),*) => {
         $(impl $crate::grpc::Message for $message {
@@ -59,7 +60,7 @@ macro_rules! messages {
 }
 pub(crate) use messages;
 
-/// The beginning of a message of this length, with room for the rest. Who sends it sees to it that the length fits into four bytes.
+/// Returns a buffer with the message prefix and capacity for the payload. The caller must ensure that `length` fits in a `u32`.
 pub(crate) fn prefix(length: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(PREFIX_BYTES + length);
     bytes.push(0);
@@ -71,13 +72,13 @@ pub(crate) fn prefix(length: usize) -> Vec<u8> {
 pub struct OutgoingMessage(Box<dyn Message>);
 
 impl OutgoingMessage {
-    /// Its bytes, behind their [`PREFIX_BYTES`].
+    /// Encodes the message, including its prefix of [`PREFIX_BYTES`].
     pub fn framed(&self) -> Vec<u8> {
         self.0.framed()
     }
 }
 
-/// A message, of whatever type.
+/// Erases the type of a message.
 pub fn outgoing(message: impl Message) -> OutgoingMessage {
     OutgoingMessage(Box::new(message))
 }
@@ -86,7 +87,7 @@ fn read<T: Message>(bytes: Bytes) -> Result<T, Status> {
     T::read(bytes).map_err(|error| unreadable(&error))
 }
 
-/// The code that gRPC has for it.
+/// gRPC reports decode failures as `Internal`.
 fn unreadable(error: &DecodeError) -> Status {
     Status::internal(error.to_string())
 }
@@ -137,7 +138,7 @@ impl Decoder for ProtobufCodec {
     }
 }
 
-/// Messages that arrive one after the other.
+/// A stream of incoming messages.
 pub struct Streaming<T> {
     /// Never locked: the mutex only makes the type `Sync`.
     bytes: Mutex<BoxStream<Bytes>>,
@@ -149,7 +150,7 @@ impl<T: Message> Streaming<T> {
         Streaming { bytes: Mutex::new(Box::pin(bytes)), kind: PhantomData }
     }
 
-    /// The next one; `None`: that was the last.
+    /// Returns the next message, or `None` at the end of the stream.
     pub async fn message(&mut self) -> Result<Option<T>, Status> {
         self.next().await.transpose()
     }

@@ -1,6 +1,6 @@
 //! The responses of `/health`, `/livez` and `/readyz`.
 //!
-//! `/health` answers JSON ([`crate::json::Health`]); the other two run named checks and answer text, one line a check:
+//! `/health` returns JSON ([`crate::json::Health`]). The other two run named checks and return one line of text per check:
 //!
 //! ```text
 //! [+]serializable_read ok
@@ -14,16 +14,16 @@ use std::fmt::Write;
 pub const DATA_CORRUPTION: &str = "data_corruption";
 /// A local read succeeds.
 pub const SERIALIZABLE_READ: &str = "serializable_read";
-/// A read that a quorum confirms succeeds.
+/// A linearizable read succeeds.
 pub const LINEARIZABLE_READ: &str = "linearizable_read";
 
-/// This member is no learner.
+/// This member is not a learner.
 pub const NON_LEARNER: &str = "non_learner";
 
-/// An answer over plain HTTP.
+/// The HTTP response of a health endpoint.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HealthHttpResponse {
-    /// The HTTP status: 200, or 503 when something is wrong.
+    /// The HTTP status: 200 if healthy, otherwise 503.
     pub status: u16,
     /// The body.
     pub body: String,
@@ -32,13 +32,13 @@ pub struct HealthHttpResponse {
 /// The result of one health check.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CheckOutcome {
-    /// Its name.
+    /// The check name.
     pub name: &'static str,
-    /// Why it failed; `None` if it did not.
+    /// The failure reason, or `None` if the check passed.
     pub failure: Option<String>,
 }
 
-/// The answer to `/health`.
+/// Builds the `/health` response.
 pub fn health(health: &Health) -> HealthHttpResponse {
     let body = json::to_string(health);
     // Go's http.Error ends its body with a newline.
@@ -49,7 +49,7 @@ pub fn health(health: &Health) -> HealthHttpResponse {
     }
 }
 
-/// The answer to `/livez` and `/readyz`, or to one check of theirs. Checks are listed if `verbose`, and whenever one failed.
+/// Builds the response of `/livez`, `/readyz` or one of their checks. Checks are listed if `verbose` is set or any failed.
 pub fn report(checks: &[CheckOutcome], verbose: bool) -> HealthHttpResponse {
     let mut lines = String::new();
     for CheckOutcome { name, failure } in checks {
@@ -57,7 +57,7 @@ pub fn report(checks: &[CheckOutcome], verbose: bool) -> HealthHttpResponse {
             None => writeln!(lines, "[+]{name} ok"),
             Some(why) => writeln!(lines, "[-]{name} failed: {why}"),
         };
-        written.expect("a String takes everything");
+        written.expect("writing to a String cannot fail");
     }
     if checks.iter().any(|check| check.failure.is_some()) {
         return HealthHttpResponse { status: 503, body: lines + "\n" };

@@ -1,23 +1,23 @@
-//! The little JSON that peers, log entries and plain HTTP need, with Go's order of keys and Go's escapes.
+//! JSON used by peers, log entries and HTTP endpoints, with Go's key order and escaping.
 
 use crate::Malformed;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// A member, as `/members` lists it and as the contexts of membership changes carry it.
+/// A member, as it appears in `/members` and in the context of a membership change.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Member {
-    /// Its id: the one place where etcd writes it in decimal.
+    /// The member id. Only here does etcd write it in decimal.
     pub id: u64,
-    /// Where peers find it.
+    /// Advertised peer URLs.
     #[serde(rename = "peerURLs", default, deserialize_with = "list")]
     pub peer_urls: Vec<String>,
-    /// It receives the log but is never counted.
+    /// A learner replicates the log but does not count toward a quorum.
     #[serde(rename = "isLearner", default, skip_serializing_if = "is_false")]
     pub is_learner: bool,
-    /// Its name; empty until it has started.
+    /// The member name. Empty until the member has started.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Where clients find it; empty until it has started.
+    /// Advertised client URLs. Empty until the member has started.
     #[serde(rename = "clientURLs", default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
     pub client_urls: Vec<String>,
 }
@@ -32,76 +32,76 @@ impl From<keyspace::Member> for Member {
 /// The attributes that a member announces when it starts.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Attributes {
-    /// Its name.
+    /// The member name.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Where clients find it.
+    /// Advertised client URLs.
     #[serde(rename = "clientURLs", default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
     pub client_urls: Vec<String>,
 }
 
-/// The answer to `/version`.
+/// The `/version` response.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Versions {
-    /// Of the member that answers.
+    /// The responding member's version.
     #[serde(rename = "etcdserver")]
     pub server: String,
-    /// Of the cluster; [`crate::version::UNDECIDED`] at first.
+    /// The cluster version, initially [`crate::version::UNDECIDED`].
     #[serde(rename = "etcdcluster")]
     pub cluster: String,
 }
 
-/// The answer to `/health`.
+/// The `/health` response.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Health {
-    /// `true` or `false`, a string as etcd's is.
+    /// The string `true` or `false`, as in etcd.
     pub health: String,
-    /// Why not; empty if so.
+    /// The failure reason. Empty if healthy.
     #[serde(default)]
     pub reason: String,
 }
 
 impl Health {
-    /// Well.
+    /// A healthy response.
     pub fn well() -> Health {
         Health { health: "true".into(), reason: String::new() }
     }
 
-    /// Not well, and why.
+    /// An unhealthy response with the given reason.
     pub fn unwell(reason: impl Into<String>) -> Health {
         Health { health: "false".into(), reason: reason.into() }
     }
 }
 
-/// The answer to `/raft/probing`.
+/// The `/raft/probing` response.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PeerProbeResponse {
-    /// Always.
+    /// Always true.
     #[serde(rename = "OK")]
     pub ok: bool,
-    /// The wall clock, see [`rfc3339`].
+    /// Wall-clock time, formatted by [`rfc3339`].
     #[serde(rename = "Now")]
     pub now: String,
 }
 
-/// The request to `/members/hashkv`.
+/// The `/members/hashkv` request.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct HashKvQuestion {
-    /// Up to which revision; 0: all.
+    /// The last revision to hash, or 0 for the latest.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: i64,
 }
 
-/// The answer of `/members/hashkv`.
+/// The `/members/hashkv` response.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct HashKvAnswer {
-    /// Where the member stands.
+    /// The response header.
     #[serde(default)]
     pub header: HashKvHeader,
     /// The checksum.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub hash: u32,
-    /// From which compaction on it was taken.
+    /// The compact revision at which the hash starts.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub compact_revision: i64,
 }
@@ -109,22 +109,22 @@ pub struct HashKvAnswer {
 /// The part of etcd's header that `/members/hashkv` fills.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct HashKvHeader {
-    /// The revision now.
+    /// The current revision.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: i64,
 }
 
-/// What Go's json.Marshal writes. (Its Encoder adds a newline; so do `/members` and `/raft/probing`.)
+/// Serializes like Go's json.Marshal. Go's Encoder appends a newline, as do `/members` and `/raft/probing`.
 pub fn to_string<T: Serialize>(value: &T) -> String {
-    harmless(serde_json::to_string(value).expect("structures of strings, numbers and lists can be written"))
+    harmless(serde_json::to_string(value).expect("plain data serializes to JSON"))
 }
 
-/// Go keeps JSON harmless within HTML.
+/// Escapes the characters that Go escapes to make JSON safe in HTML.
 pub fn harmless(text: String) -> String {
     if !text.contains(['<', '>', '&', '\u{2028}', '\u{2029}']) {
         return text;
     }
-    // These characters stand in strings only, so that replacing them in the text is sound.
+    // These characters occur only inside JSON strings, so a textual replacement is sound.
     let mut safe = String::with_capacity(text.len() + 16);
     for letter in text.chars() {
         match letter {
@@ -135,12 +135,12 @@ pub fn harmless(text: String) -> String {
     safe
 }
 
-/// What `text` says. Unknown keys are passed over, null is an empty list, as with Go's json.Unmarshal.
+/// Deserializes like Go's json.Unmarshal: unknown keys are ignored, and null is an empty list.
 pub fn from_slice<'a, T: Deserialize<'a>>(what: &'static str, text: &'a [u8]) -> Result<T, Malformed> {
     serde_json::from_slice(text).map_err(|error| Malformed::Json { what, why: error.to_string() })
 }
 
-/// A moment since 1970 as Go writes it: UTC, and no zeros at the end of the fraction.
+/// Formats a Unix time like Go: in UTC, without trailing zeros in the fraction.
 pub fn rfc3339(since_1970: core::time::Duration) -> String {
     let (days, second) = (since_1970.as_secs() / 86_400, since_1970.as_secs() % 86_400);
     let (year, month, day) = date(days);
@@ -153,7 +153,7 @@ pub fn rfc3339(since_1970: core::time::Duration) -> String {
     text
 }
 
-/// The Gregorian date so many days after 1970-01-01.
+/// Converts days since 1970-01-01 to a Gregorian date.
 fn date(days: u64) -> (u64, u64, u64) {
     // Years that begin in March have their leap day at the end; 400 of them always have 146,097 days.
     const ERA: u64 = 146_097;
@@ -212,7 +212,7 @@ mod tests {
         let member = from_slice::<Member>("a member", br#"{"id":7,"peerURLs":null,"isPromote":true}"#);
         assert_eq!(member, Ok(Member { id: 7, ..Member::default() }));
         let error = from_slice::<Member>("a member", b"[]").unwrap_err();
-        assert!(error.to_string().starts_with("not the JSON of a member: "), "{error}");
+        assert!(error.to_string().starts_with("invalid JSON for a member: "), "{error}");
     }
 
     #[test]
@@ -220,7 +220,7 @@ mod tests {
         let versions = Versions { server: "3.5.16".into(), cluster: "3.5.0".into() };
         assert_eq!(to_string(&versions), r#"{"etcdserver":"3.5.16","etcdcluster":"3.5.0"}"#);
         assert_eq!(to_string(&Health::well()), r#"{"health":"true","reason":""}"#);
-        // The first two as a Go member answers them.
+        // The first two were captured from a Go member.
         let answer = HashKvAnswer { header: HashKvHeader { revision: 6 }, hash: 1_192_213_516, compact_revision: 5 };
         assert_eq!(to_string(&answer), r#"{"header":{"revision":6},"hash":1192213516,"compact_revision":5}"#);
         let first = r#"{"header":{"revision":1},"hash":1084519789,"compact_revision":-1}"#;

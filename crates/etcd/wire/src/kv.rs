@@ -1,7 +1,7 @@
 //! Converts between etcd's KV messages and the types of [`keyspace`]. Keys and values are moved or shared, never copied.
 //!
-//! From the log everything is taken as etcd takes it: a number that the protocol does not define means what it means to Go's
-//! code. What clients send is checked first, by [`keyspace::check_put`] and its siblings.
+//! Log entries are interpreted exactly as in Go etcd, including undefined enum values. Client requests are validated first, by
+//! [`keyspace::check_put`] and related functions.
 
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
@@ -17,48 +17,48 @@ use pb::response_op::Response;
 /// The fields of every response header, apart from the revision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ResponseHeaderWithoutRevision {
-    /// The cluster.
+    /// The cluster id.
     pub cluster_id: u64,
-    /// The member that answers.
+    /// The responding member's id.
     pub member_id: u64,
-    /// The term that it takes part in.
+    /// The responding member's current term.
     pub raft_term: u64,
 }
 
 impl ResponseHeaderWithoutRevision {
-    /// The header of an answer as of `revision`.
+    /// Builds the response header for `revision`.
     pub fn at(self, revision: i64) -> pb::ResponseHeader {
         let ResponseHeaderWithoutRevision { cluster_id, member_id, raft_term } = self;
         pb::ResponseHeader { cluster_id, member_id, revision, raft_term }
     }
 }
 
-/// The answer to a range.
+/// Builds a Range response.
 pub fn range_response(header: ResponseHeaderWithoutRevision, answer: RangeAnswer) -> pb::RangeResponse {
     range_answer(header.at(answer.revision), answer)
 }
 
-/// The answer to a put.
+/// Builds a Put response.
 pub fn put_response(header: ResponseHeaderWithoutRevision, answer: PutAnswer) -> pb::PutResponse {
     put_answer(header.at(answer.revision), answer)
 }
 
-/// The answer to a delete.
+/// Builds a DeleteRange response.
 pub fn delete_range_response(header: ResponseHeaderWithoutRevision, answer: DeleteRangeAnswer) -> pb::DeleteRangeResponse {
     delete_range_answer(header.at(answer.revision), answer)
 }
 
-/// The answer to a transaction.
+/// Builds a Txn response.
 pub fn txn_response(header: ResponseHeaderWithoutRevision, answer: TxnAnswer) -> pb::TxnResponse {
     txn_answer(header.at(answer.revision), answer)
 }
 
-/// The answer to a compaction.
+/// Builds a Compact response.
 pub fn compaction_response(header: ResponseHeaderWithoutRevision, revision: i64) -> pb::CompactionResponse {
     pb::CompactionResponse { header: Some(header.at(revision)) }
 }
 
-/// The header within a transaction's answer: of all that a header says, only the revision.
+/// Responses nested in a transaction carry only the revision in their header.
 fn inner(revision: i64) -> pb::ResponseHeader {
     pb::ResponseHeader { revision, ..pb::ResponseHeader::default() }
 }
@@ -104,7 +104,7 @@ impl From<pb::RangeRequest> for RangeRequest {
     fn from(request: pb::RangeRequest) -> Self {
         RangeRequest {
             sort_order: sort_order(request.sort_order),
-            // By an order that is none nothing is sorted, as in etcd 3.5: keys come in their own.
+            // As in etcd 3.5, an undefined sort order disables sorting, which leaves key order.
             sort_target: match range_request::SortOrder::try_from(request.sort_order) {
                 Ok(_) => sort_target(request.sort_target),
                 Err(_) => SortTarget::Key,
@@ -279,7 +279,7 @@ impl From<pb::Compare> for Compare {
     }
 }
 
-/// What to compare with. The target decides: an operand that belongs to another target counts as absent, hence zero.
+/// Selects the operand for `target`. An operand of a different target is treated as absent, hence zero.
 fn operand(target: i32, union: Option<TargetUnion>) -> CompareFieldAndValue {
     match (CompareTarget::try_from(target), union) {
         (Ok(CompareTarget::Version), Some(TargetUnion::Version(version))) => CompareFieldAndValue::Version(version),

@@ -1,27 +1,27 @@
 //! etcd's wire formats: requests, responses, peer messages and log entries. There is no network IO here.
 //!
-//! Quorate speaks to etcd's clients and stands beside etcd's servers, so every byte here is etcd's (3.5.16's, where versions
-//! differ), and what 3.6 and 3.7 say is understood, too. Other crates use this one to decode bytes from clients, peers and the log,
-//! and to encode what they send.
+//! Quorate serves etcd clients and joins clusters with etcd servers, so the encodings match etcd's byte for byte (3.5.16 where
+//! versions differ). Messages from 3.6 and 3.7 are also decoded. Other crates use this crate for all bytes exchanged with
+//! clients, peers and the log.
 //!
-//! | bytes | module | meaning |
+//! | format | module | decoded as |
 //! |---|---|---|
-//! | gRPC messages and services | [`pb`] (generated from `proto/`), `grpc` | as they are |
-//! | a client's KV requests, their answers | [`kv`] | requests and answers of [`keyspace`] |
-//! | errors | [`error`] | 62 texts and their gRPC codes |
+//! | gRPC messages and services | [`pb`] (generated from `proto/`), `grpc` | generated types |
+//! | KV requests and responses | [`kv`] | [`keyspace`] requests and responses |
+//! | errors | [`error`] | 62 messages and their gRPC codes |
 //! | JSON over HTTP | [`json`], [`health`] | members, versions, health |
-//! | gRPC messages as JSON | [`transcode`] | the same in protobuf |
-//! | messages between members | [`peer`] | [`raft::Message`] |
-//! | entries of the log | [`codec`], [`conf_change`] | [`keyspace::Command`] |
-//! | flags that name members | [`url`], [`bootstrap`] | ids, and the log that a cluster begins with |
-//! | a Go member's file | [`backend`], [`buckets`] | rows of a data file, and their checksum |
-//! | a Go member's log, and who was in its cluster | [`wal`], [`v2_store`] | entries and members |
-//! | ids of requests and leases | [`request_id`] | |
+//! | gRPC messages as JSON | [`transcode`] | the equivalent protobuf |
+//! | peer messages | [`peer`] | [`raft::Message`] |
+//! | log entries | [`codec`], [`conf_change`] | [`keyspace::Command`] |
+//! | cluster flags | [`url`], [`bootstrap`] | ids and the initial log |
+//! | Go etcd's backend file | [`backend`], [`buckets`] | data file rows and their checksum |
+//! | Go etcd's WAL and v2 store | [`wal`], [`v2_store`] | entries and members |
+//! | request and lease ids | [`request_id`] | |
 //!
-//! Bytes from outside are parsed once, here, and what cannot be parsed is a [`Malformed`] that says what was wrong. Nothing here
-//! panics on what a peer or a client sent, and nothing is allocated on the word of a length: memory grows with bytes received.
+//! Untrusted input is parsed once, here, and invalid input yields a [`Malformed`] with the reason. Input from a peer or client
+//! never causes a panic. Length prefixes are not trusted for allocation: memory grows only with the bytes received.
 //!
-//! The services of `proto/` are there with the feature `grpc` only.
+//! The services in `proto/` require the `grpc` feature.
 
 #![forbid(unsafe_code)]
 

@@ -3,106 +3,106 @@
 use consensus::Position;
 use thiserror::Error;
 
-/// Malformed input. It is never fatal by itself: the sender's connection is closed, or its request is refused.
+/// Malformed input. It is not inherently fatal: the sender's connection is closed or its request is rejected.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum Malformed {
-    /// Not the protobuf message that belongs there.
-    #[error("not a {what}: {source}")]
+    /// An invalid protobuf message.
+    #[error("cannot decode {what}: {source}")]
     Protobuf {
-        /// The message's name in etcd's files.
+        /// The message name in etcd's .proto files.
         what: &'static str,
-        /// What the decoder says.
+        /// The decoder's error.
         source: prost::DecodeError,
     },
 
-    /// Not the JSON that belongs there.
-    #[error("not the JSON of {what}: {why}")]
+    /// Invalid JSON.
+    #[error("invalid JSON for {what}: {why}")]
     Json {
-        /// What should have been there.
+        /// A description of the expected value.
         what: &'static str,
-        /// What the parser says.
+        /// The parser's error.
         why: String,
     },
 
-    /// A length beyond what any sound sender announces.
-    #[error("{what}: {length} {unit}; at most {limit} are taken")]
+    /// A length that no correct sender would declare.
+    #[error("{what} is too large: {length} {unit}, the limit is {limit}")]
     TooLong {
-        /// What has this length.
+        /// The oversized item.
         what: &'static str,
-        /// What is counted.
+        /// The unit of `length` and `limit`.
         unit: &'static str,
-        /// How many were announced.
+        /// The declared length.
         length: u64,
-        /// How many are taken.
+        /// The maximum accepted length.
         limit: u64,
     },
 
-    /// The first byte of a frame of the msgapp stream is none of 0, 1 and 2.
-    #[error("frame of type {0} in a msgapp stream, which has types 0, 1 and 2")]
+    /// An unknown frame type in a msgapp stream.
+    #[error("invalid msgapp frame type {0}: expected 0, 1 or 2")]
     FrameType(u8),
 
-    /// Something else than an append in a msgapp stream.
-    #[error("no append in a msgapp stream, which carries nothing else")]
+    /// A message other than an append in a msgapp stream.
+    #[error("unexpected non-append message in a msgapp stream")]
     NotAnAppend,
 
-    /// Entries that do not follow each other.
-    #[error("entry {found} where one after {before} belongs")]
+    /// Non-consecutive entries.
+    #[error("entry {found} cannot follow entry {before}")]
     Gap {
-        /// What came before it.
+        /// The position of the preceding entry.
         before: Position,
-        /// What came.
+        /// The position of the offending entry.
         found: Position,
     },
 
-    /// An entry from a term that its sender had not reached.
-    #[error("entry {found} in a message of term {term}")]
+    /// An entry whose term is higher than its message's.
+    #[error("entry {found} has a higher term than its message (term {term})")]
     FromTheFuture {
-        /// The entry.
+        /// The position of the entry.
         found: Position,
         /// The term of the message.
         term: u64,
     },
 
-    /// An entry that is neither a command nor a simple change of membership. (Go etcd stops when it meets one.)
-    #[error("entry {position} of type {kind}; known are 0 (normal) and 1 (ConfChange)")]
+    /// An entry that is neither a command nor a simple membership change. Go etcd exits on such an entry.
+    #[error("entry {position} has unsupported type {kind}: expected 0 (normal) or 1 (ConfChange)")]
     EntryType {
-        /// Where.
+        /// The position of the entry.
         position: Position,
         /// raftpb.EntryType.
         kind: u32,
     },
 
-    /// A change of the configuration in two steps, which etcd never makes.
-    #[error("joint configuration in a snapshot")]
+    /// A joint configuration, which etcd never uses.
+    #[error("unsupported joint configuration in a snapshot")]
     JointConfiguration,
 
-    /// A message lacks what its type must have.
+    /// A message lacks a field that its type requires.
     #[error("message of type {kind} without {what}")]
     Lacks {
         /// raftpb.MessageType.
         kind: u32,
-        /// What it lacks.
+        /// The missing field.
         what: &'static str,
     },
 
-    /// A change of the members of an unknown sort.
-    #[error("ConfChange of type {0}; known are 0 to 3")]
+    /// An unknown type of membership change.
+    #[error("invalid ConfChange type {0}: expected 0 to 3")]
     ConfChangeType(u32),
 
-    /// A change of the members that names two.
-    #[error("ConfChange of member {node:x} whose context is about {context:x}")]
+    /// A membership change whose node id and context disagree.
+    #[error("ConfChange for member {node:x} has a context for member {context:x}")]
     OtherMember {
-        /// The one in `node_id`.
+        /// The id in `node_id`.
         node: u64,
-        /// The one in the context.
+        /// The id in the context.
         context: u64,
     },
 
-    /// A command that changes what we do not keep.
-    #[error("{0}: not supported, and members would differ if it were passed over")]
+    /// A command that modifies state which Quorate does not store.
+    #[error("{0}: not supported, and skipping it would make members diverge")]
     Unsupported(String),
 
-    /// A request of the log that says nothing we know: a newer etcd's, perhaps.
-    #[error("a request of an unknown kind")]
+    /// A logged request with no known field, possibly from a newer etcd.
+    #[error("unknown request type")]
     UnknownRequest,
 }

@@ -1,13 +1,13 @@
 //! The Rust types of the .proto files. `cargo xtask fix` generates the modules below; the names are etcd's.
 #![allow(missing_docs, unreachable_pub, unused_imports, clippy::all, clippy::pedantic)]
 
-/// What a method that is not built yet answers, beside the code Unimplemented.
+/// The status message of an unimplemented method.
 pub const NOT_BUILT: &str = "Quorate does not serve this method yet; COMPATIBILITY.md lists what it serves";
 
 /// The .proto files themselves, as a google.protobuf.FileDescriptorSet: for code that handles messages without knowing their types.
 pub const DESCRIPTORS: &[u8] = include_bytes!("pb/descriptors.bin");
 
-/// Requests and answers of clients, and what log entries carry.
+/// Client requests and responses, and log entry payloads.
 pub mod etcdserverpb;
 
 // Parts of `etcdserverpb`, which has several files.
@@ -24,7 +24,7 @@ pub mod authpb;
 /// Members, as 3.6 writes them to the log.
 pub mod membershippb;
 
-/// Peer messages, for decoding. The encoder is [`crate::peer`]'s own.
+/// Peer messages, for decoding only. [`crate::peer`] has a custom encoder.
 pub mod raftpb;
 
 /// Lease queries between members.

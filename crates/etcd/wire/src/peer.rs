@@ -2,14 +2,14 @@
 //!
 //! ```text
 //!             raft::Message
-//!                  │ raftpb      one message as protobuf, zeros written as 3.5 writes them
+//!                  │ raftpb      protobuf encoding, with explicit zeros as in 3.5
 //!        ┌─────────┴─────────┐
-//!      frame               msgapp    how messages follow each other on a connection
+//!      frame               msgapp    stream framing
 //!   everything else        appends
 //!        └─────────┬─────────┘
-//!             reassembly           numbers and frames out of bytes as they arrive
+//!             reassembly           incremental parsing of integers and frames
 //!                  │
-//!                http              paths, headers, refusals
+//!                http              paths, headers, rejections
 //! ```
 
 pub mod frame;

@@ -1,11 +1,11 @@
 //! Ids for requests and leases. They are unique in the cluster without coordination.
 //!
 //! ```text
-//! │ 2 bytes: low end of the member id │ 5 bytes: milliseconds since 1970 at the start │ 1 byte: counter │
+//! │ 2 bytes: low bits of the member id │ 5 bytes: Unix time at startup, in ms │ 1 byte: counter │
 //! ```
 //!
-//! The counter runs over into the time, which is meant: less than 256 requests a millisecond were made since the start, so that
-//! the next start is ahead of it.
+//! The counter deliberately overflows into the timestamp. At an average below 256 requests per millisecond, the ids after a
+//! restart are still higher.
 
 use consensus::NodeId;
 use core::time::Duration;
@@ -22,24 +22,24 @@ pub struct RequestIdGenerator {
 }
 
 impl RequestIdGenerator {
-    /// For a member that starts so long after 1970.
+    /// Creates a generator for a member that starts at `unix_time`.
     pub fn new(member: NodeId, since_1970: Duration) -> RequestIdGenerator {
-        let milliseconds = since_1970.as_millis() as u64; // 5 bytes of it count
+        let milliseconds = since_1970.as_millis() as u64; // only the low 5 bytes are used
         RequestIdGenerator { prefix: member.0 << SUFFIX_BITS, suffix: (milliseconds << COUNTER_BITS) & SUFFIX }
     }
 
-    /// The next id.
+    /// Returns the next request id.
     pub fn next_request(&mut self) -> u64 {
         self.suffix = (self.suffix + 1) & SUFFIX;
         self.prefix | self.suffix
     }
 
-    /// Whether such ids, of any start, are this member's.
+    /// Whether `id` has this member's prefix, even if it predates a restart.
     pub fn is_own(&self, id: u64) -> bool {
         id & !SUFFIX == self.prefix
     }
 
-    /// The next id, for a lease: positive as a signed number, and not 0.
+    /// Returns the next lease id, which is always positive.
     pub fn next_lease(&mut self) -> i64 {
         loop {
             let id = (self.next_request() & i64::MAX as u64) as i64;
@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn leases_are_positive() {
         let mut ids = RequestIdGenerator { prefix: 1 << 63, suffix: SUFFIX };
-        assert_eq!(ids.next_lease(), 1, "0 is no lease");
+        assert_eq!(ids.next_lease(), 1, "0 is not a valid lease id");
         assert!(RequestIdGenerator::new(NodeId(u64::MAX), Duration::MAX).next_lease() > 0);
     }
 }

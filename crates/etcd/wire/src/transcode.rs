@@ -1,11 +1,11 @@
-//! Protobuf messages as JSON and back, by their description in the .proto files alone.
+//! Converts between protobuf and JSON using only the descriptors of the .proto files.
 //!
 //! ```text
 //!   JSON ── from_json ──▶ protobuf ── to_json ──▶ JSON, in the gateway's or in etcdctl's form
 //! ```
 //!
-//! It knows the few kinds of fields that etcd's messages have. A library for all of protobuf is slow to build, so only the tests use one, to
-//! compare with.
+//! Only the field types in etcd's messages are supported. A full protobuf library is slow to build, so only the tests use one, as
+//! a reference.
 
 mod from_json;
 mod list_items;

@@ -1,7 +1,7 @@
-//! URLs as etcd's flags take them.
+//! URLs in the form accepted by etcd's flags.
 //!
-//! A URL's text is part of a member's identity: ids are hashes over it. So it is kept as it was written, but for what Go's parser
-//! changes, the case of the scheme and space around.
+//! Member ids are hashes of the URL text, so the text is preserved except for the changes that Go's parser makes: lowercasing the
+//! scheme and trimming whitespace.
 
 use core::fmt;
 use thiserror::Error;
@@ -17,22 +17,22 @@ pub struct Url {
 /// The scheme of a URL.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Scheme {
-    /// In the clear.
+    /// Plaintext TCP.
     Http,
-    /// With TLS.
+    /// TCP with TLS.
     Https,
-    /// Over a socket in the file system.
+    /// A Unix domain socket.
     Unix,
-    /// Over a socket in the file system, with TLS.
+    /// A Unix domain socket with TLS.
     Unixs,
 }
 
 /// The address part of a URL.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Address {
-    /// Over TCP.
+    /// A TCP address.
     Tcp {
-        /// A name or an IP address, IPv6 without its brackets; empty: every interface.
+        /// A host name or IP address, without IPv6 brackets. Empty means all interfaces.
         host: String,
         /// The port.
         port: u16,
@@ -41,41 +41,41 @@ pub enum Address {
     Unix(String),
 }
 
-/// The reason why a text is not a valid URL for etcd.
+/// An invalid URL.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum UrlError {
-    /// No scheme, or one that etcd does not know.
+    /// The scheme is missing or unsupported.
     #[error("{0:?} must begin with http://, https://, unix:// or unixs://")]
     Scheme(String),
     /// The port is missing.
-    #[error("{0:?} has no port; write host:port, such as http://127.0.0.1:2380")]
+    #[error("{0:?} has no port: expected host:port, such as http://127.0.0.1:2380")]
     PortMissing(String),
-    /// The port is no number from 0 to 65535.
-    #[error("{text:?} has the port {port:?}, which is no number from 0 to 65535")]
+    /// The port is not a number from 0 to 65535.
+    #[error("{text:?} has invalid port {port:?}: expected a number from 0 to 65535")]
     Port {
         /// The URL.
         text: String,
-        /// What stands where the port belongs.
+        /// The invalid port.
         port: String,
     },
-    /// Colons in the host, but no brackets around.
+    /// The host contains colons but is not enclosed in brackets.
     #[error("{0:?} has colons in its host; write an IPv6 address as [::1]")]
     Brackets(String),
-    /// Something after the port, or before the host.
-    #[error("{text:?} must be no more than scheme, host and port; {extra:?} is too much")]
+    /// The URL has a path, query, fragment or user info.
+    #[error("{text:?} must contain only a scheme, host and port: unexpected {extra:?}")]
     Extra {
         /// The URL.
         text: String,
-        /// What is too much.
+        /// The unexpected part.
         extra: String,
     },
     /// A socket without a path.
-    #[error("{0:?} names no socket; write unix:// and its path")]
+    #[error("{0:?} has no socket path: expected unix:// followed by a path")]
     Socket(String),
 }
 
 impl Url {
-    /// The URL that `text` spells.
+    /// Parses a URL.
     pub fn parse(text: &str) -> Result<Url, UrlError> {
         let text = text.trim();
         let (scheme, rest) = scheme(text).ok_or_else(|| UrlError::Scheme(text.into()))?;
@@ -87,7 +87,7 @@ impl Url {
         Ok(Url { text: format!("{scheme}://{rest}"), scheme, address })
     }
 
-    /// The URLs of a comma-separated list, in order of text as etcd keeps them.
+    /// Parses a comma-separated list and sorts it lexicographically, as etcd does.
     pub fn parse_list(list: &str) -> Result<Vec<Url>, UrlError> {
         let mut urls = list.split(',').map(Url::parse).collect::<Result<Vec<_>, _>>()?;
         urls.sort();
@@ -99,17 +99,17 @@ impl Url {
         &self.text
     }
 
-    /// How to talk there.
+    /// Returns the scheme.
     pub fn scheme(&self) -> Scheme {
         self.scheme
     }
 
-    /// Where to talk.
+    /// Returns the address.
     pub fn address(&self) -> &Address {
         &self.address
     }
 
-    /// Whether TLS is asked for.
+    /// Whether the scheme uses TLS.
     pub fn is_secure(&self) -> bool {
         matches!(self.scheme, Scheme::Https | Scheme::Unixs)
     }

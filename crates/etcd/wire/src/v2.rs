@@ -16,17 +16,17 @@ use keyspace::Command;
 
 const VERSION_PATH: &str = "/0/version";
 
-/// The data of an entry by which a member says its name and where clients find it.
+/// Encodes an entry that publishes a member's name and client URLs.
 pub(crate) fn attributes(id: u64, member: NodeId, attributes: &Attributes) -> Bytes {
     put(id, &format!("/0/members/{member}/attributes"), &json::to_string(attributes))
 }
 
-/// The data of an entry that sets the cluster's version.
+/// Encodes an entry that sets the cluster version.
 pub(crate) fn version(id: u64, version: &str) -> Bytes {
     put(id, VERSION_PATH, version)
 }
 
-/// A PUT as 3.5 writes it: numbers and texts even if zero or empty.
+/// Encodes a PUT as etcd 3.5 does, including zero and empty fields.
 fn put(id: u64, path: &str, value: &str) -> Bytes {
     let mut out = BytesMut::with_capacity(50 + path.len() + value.len());
     let text = |tag, text: &str, out: &mut BytesMut| {
@@ -48,10 +48,10 @@ fn put(id: u64, path: &str, value: &str) -> Bytes {
     out.freeze()
 }
 
-/// What a request means. `None`: nothing that would change anything.
+/// Converts a request to a command. Returns `None` for a no-op.
 pub(crate) fn command(request: Request) -> Result<Option<Command>, Malformed> {
     match request.method() {
-        // A read, and the sweep of expired keys, of which there are none without v2 writes.
+        // QGET is a read. SYNC removes expired keys, which cannot exist without v2 writes.
         "QGET" | "SYNC" => return Ok(None),
         "PUT" if !is_conditional(&request) => {}
         _ => return Err(unsupported(&request)),
@@ -68,7 +68,7 @@ fn is_conditional(request: &Request) -> bool {
     request.prev_exist.is_some() || request.prev_index() != 0 || !request.prev_value().is_empty()
 }
 
-/// Whose attributes a path means.
+/// Extracts the member id from an attributes path.
 fn member(path: &str) -> Option<NodeId> {
     let id = path.strip_prefix("/0/members/")?.strip_suffix("/attributes")?;
     if id.len() <= 16 { parse_id(id) } else { None }

@@ -1,5 +1,5 @@
-//! The cluster's membership as Go members store and exchange it: a dump of etcd's v2 store. It is in their `*.snap` files, and in
-//! the message before each snapshot that one sends to another.
+//! The membership as Go members store and exchange it: a dump of etcd's v2 store. It appears in their `*.snap` files and in the
+//! message that precedes each snapshot transfer.
 //!
 //! ```text
 //!   file: snappb.snapshot: CRC-32C │ raftpb.Snapshot: metadata │ JSON
@@ -8,7 +8,7 @@
 //!     /0/members/<hex>/attributes        {"name":…,"clientURLs":[…]}
 //!     /0/removed_members/<hex>
 //!     /0/version                         3.5.0
-//!     /1/…                               what clients wrote through that interface
+//!     /1/…                               client data written through the v2 API
 //! ```
 
 use crate::Malformed;
@@ -24,13 +24,13 @@ use std::collections::BTreeMap;
 /// The cluster's membership as of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Membership {
-    /// The last entry whose effect this holds.
+    /// The last applied entry.
     pub position: Position,
-    /// By id.
+    /// Members by id.
     pub members: SmallMap<u64, keyspace::Member>,
-    /// Those that were removed.
+    /// Ids of removed members.
     pub removed: SmallSet<u64>,
-    /// The version that all speak.
+    /// The negotiated cluster version.
     pub cluster_version: Option<String>,
 }
 
@@ -67,7 +67,7 @@ struct RaftAttributes {
 }
 
 impl Node {
-    /// Puts a value there, and the folders above it.
+    /// Sets the value at `path`, creating parent directories as needed.
     fn put(&mut self, path: &str, value: String) {
         let mut node = self;
         for name in path.split('/') {
@@ -93,28 +93,28 @@ pub fn membership(file: Bytes) -> Result<Membership, Malformed> {
     let SnapFileRecord { checksum, data } = SnapFileRecord::decode(file).map_err(protobuf("snappb.snapshot"))?;
     let data = data.unwrap_or_default();
     if checksum != Some(crc32c::crc32c(&data)) {
-        return Err(senseless("its checksum is of other data"));
+        return Err(senseless("checksum mismatch"));
     }
     members(raftpb::Snapshot::decode(data).map_err(protobuf("raftpb.Snapshot"))?)
 }
 
-/// Reads what a Go leader says before a snapshot.
+/// Reads the membership from a Go leader's snapshot message.
 pub fn membership_in_message(message: &[u8]) -> Result<Membership, Malformed> {
     let message = raftpb::Message::decode(message).map_err(|source| Malformed::Protobuf { what: "raftpb.Message", source })?;
     members(message.snapshot.unwrap_or_default())
 }
 
-/// What is said to a Go member before a snapshot of ours, framed as [`crate::peer::frame::encode`] does it.
+/// Encodes a snapshot message for a Go member, framed like [`crate::peer::frame::encode`].
 pub fn encode_message(envelope: &Envelope, cluster: &Membership, out: &mut BytesMut) {
     let mut plain = BytesMut::new();
     message::encode(envelope, &mut plain);
-    let mut message = raftpb::Message::decode(plain).expect("what was just written can be read");
+    let mut message = raftpb::Message::decode(plain).expect("an encoded message decodes");
     message.snapshot.get_or_insert_default().data = Some(store(cluster).into());
     out.put_u64(message.encoded_len() as u64);
-    message.encode(out).expect("a buffer that grows");
+    message.encode(out).expect("BytesMut grows on demand");
 }
 
-/// Writes a `*.snap` file, by which a Go member knows its cluster when it starts.
+/// Encodes a `*.snap` file, from which a Go member loads the membership at startup.
 pub fn encode_file(cluster: &Membership) -> Vec<u8> {
     let ids = |learners| cluster.members.values().filter(move |member| member.is_learner == learners).map(|member| member.id);
     let conf_state = raftpb::ConfState {
@@ -129,7 +129,7 @@ pub fn encode_file(cluster: &Membership) -> Vec<u8> {
     SnapFileRecord { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec()
 }
 
-/// The name of that file.
+/// Returns the name of the `*.snap` file for `position`.
 pub fn file_name(position: Position) -> String {
     format!("{:016x}-{:016x}.snap", position.epoch, position.index)
 }
@@ -140,7 +140,7 @@ fn store(cluster: &Membership) -> String {
         let at = format!("0/members/{:x}", member.id);
         let raft = RaftAttributes { peer_urls: Some(member.peer_urls.clone()), is_learner: member.is_learner };
         root.put(&format!("{at}/raftAttributes"), json::to_string(&raft));
-        // Go members take one without attributes for one that has not started.
+        // Go members treat a member without attributes as unstarted.
         if !member.name.is_empty() {
             let attributes = Attributes { name: member.name.clone(), client_urls: member.client_urls.clone() };
             root.put(&format!("{at}/attributes"), json::to_string(&attributes));
@@ -164,10 +164,10 @@ fn members(snapshot: raftpb::Snapshot) -> Result<Membership, Malformed> {
     if store.root.child("1").is_some_and(|users| users.children().next().is_some()) {
         return Err(Malformed::Unsupported("data that clients wrote through etcd's v2 interface".to_owned()));
     }
-    let id = |hex: &str| u64::from_str_radix(hex, 16).map_err(|_| senseless(&format!("{hex:?} is no id")));
+    let id = |hex: &str| u64::from_str_radix(hex, 16).map_err(|_| senseless(&format!("invalid member id {hex:?}")));
     let mut found =
         Membership { position: Position::new(metadata.term.unwrap_or(0), metadata.index.unwrap_or(0)), ..Membership::default() };
-    let own = store.root.child("0").ok_or_else(|| senseless("there are no members"))?;
+    let own = store.root.child("0").ok_or_else(|| senseless("no membership data"))?;
     for (hex, node) in own.child("members").into_iter().flat_map(Node::children) {
         let id = id(hex)?;
         let raft = node.child("raftAttributes").ok_or_else(|| senseless(&format!("member {hex} has no URLs")))?;
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(membership_in_message(&message), Ok(cluster.clone()));
         assert_eq!(membership(encode_file(&cluster).into()), Ok(cluster));
         assert_eq!(message::decode(NodeId(1), &message), Ok(message::ReceivedMessage::Message(envelope)));
-        // Go's stores go by the paths.
+        // Go's store relies on the `Path` fields.
         assert!(message.windows(29).any(|found| found == br#""Path":"/0/members/ab/raftAtt"#), "{}", message.escape_ascii());
     }
 }

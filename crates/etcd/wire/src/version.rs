@@ -2,19 +2,19 @@
 
 use core::fmt;
 
-/// The etcd that we answer for: clients and peers gate features on it.
+/// The etcd version that Quorate reports. Clients and peers gate features on it.
 pub const SERVER: &str = "3.5.16";
 
-/// The oldest cluster that we would join, which goes into a header of every peer request.
+/// Minimum supported cluster version, sent in a header of every peer request.
 pub const MIN_CLUSTER: &str = "3.0.0";
 
-/// The newest cluster that we join. [`check_supported`] enforces it.
+/// Maximum supported cluster version, enforced by [`check_supported`].
 pub const MAX_CLUSTER: &str = "3.6.0";
 
-/// What the cluster's version becomes when all members are like us.
+/// The version of a cluster whose members all run Quorate.
 pub const CLUSTER: &str = "3.5.0";
 
-/// What `/version` says while the cluster's version is undecided.
+/// The cluster version that `/version` reports until one is decided.
 pub const UNDECIDED: &str = "not_decided";
 
 /// An etcd that is newer than [`MAX_CLUSTER`].
@@ -36,19 +36,19 @@ pub fn check_supported(subject: impl fmt::Display, version: &str) -> Result<(), 
     }
 }
 
-/// A version. What may follow the three numbers (`-rc.1`, `+git`) is not kept.
+/// A version number, without any suffix such as `-rc.1` or `+git`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Version {
-    /// Raised when everything changes.
+    /// The major version.
     pub major: u64,
-    /// Raised when features come. Peers and clusters are compared up to here.
+    /// The minor version. Compatibility checks use only major and minor.
     pub minor: u64,
-    /// Raised when faults go.
+    /// The patch version.
     pub patch: u64,
 }
 
 impl Version {
-    /// The version that `text` spells; `None` if it is none.
+    /// Parses `major.minor.patch`. Returns `None` if `text` is invalid.
     pub fn parse(text: &str) -> Option<Version> {
         let numbers = &text[..text.find(['-', '+']).unwrap_or(text.len())];
         let mut parts = numbers
@@ -58,7 +58,7 @@ impl Version {
         if parts.next().is_none() { Some(version) } else { None }
     }
 
-    /// What the cluster's version is made of: members that differ in `patch` alone speak the same.
+    /// Returns (major, minor). Members that differ only in `patch` use the same protocol.
     pub fn release(self) -> (u64, u64) {
         (self.major, self.minor)
     }
@@ -68,7 +68,7 @@ impl Version {
         self.release() >= (3, 5)
     }
 
-    /// This version as a cluster's: without `patch`.
+    /// Returns the corresponding cluster version, with `patch` set to 0.
     pub fn cluster(self) -> Version {
         Version { patch: 0, ..self }
     }

@@ -1,16 +1,16 @@
-//! The write-ahead log of a Go member: `member/wal`.
+//! Go etcd's write-ahead log: `member/wal`.
 //!
 //! ```text
-//!   0000000000000003-00000000000186a1.wal       the segment's number, and the index that its first entry has or had
-//!   record   length: i64, little-endian │ walpb.Record │ 0 to 7 zeros       the length's highest byte says how many
-//!   zeros    written ahead of the records: the segment ends there
+//!   0000000000000003-00000000000186a1.wal       segment number and initial first entry index
+//!   record   length: i64, little-endian │ walpb.Record │ 0 to 7 zeros       padding size is in the length's top byte
+//!   zeros    preallocated space, which marks the end of the segment
 //! ```
 //!
-//! A record holds a CRC-32C of its own data and that of all records before it. A segment begins with a record that repeats the checksum so
-//! far. Entries may come again under an index that was there: then they replace all from that index on.
+//! Each record has a rolling CRC-32C over its data and that of all earlier records. A segment starts with a record that carries
+//! over the checksum. An entry with an existing index replaces all entries from that index on.
 //!
-//! The last segment may end in a record that was being written when the member died. It was never synced, so nobody was told of what is in
-//! it. Go tells it from damage by a sector that is still zero, and so does this.
+//! The last segment may end in a torn record if the member crashed while writing. That record was never synced, so it was never
+//! acknowledged. Like Go, this reader distinguishes a torn write from corruption by an all-zero sector.
 //!
 //! Source: `server/wal` of etcd 3.5, `wal` of 3.4, `server/storage/wal` of 3.6.
 
@@ -24,9 +24,9 @@ use consensus::{Entry, EntryKind, NodeId, Position, Promise};
 use prost::Message;
 use std::io::{self, Read};
 
-/// What a disk writes whole, or not at all (minSectorSize).
+/// Size of an atomic disk write (minSectorSize).
 const SECTOR: u64 = 512;
-/// The length before a record.
+/// Size of a record's length prefix.
 const FRAME: u64 = 8;
 
 /// The record types.
@@ -41,38 +41,38 @@ mod kind {
 /// A record, with only the fields that are needed here.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Record {
-    /// Whose log it is.
+    /// The identity of the member that owns the WAL.
     Owner {
-        /// The member.
+        /// The member id.
         member: NodeId,
-        /// Its cluster.
+        /// The cluster id.
         cluster: u64,
     },
-    /// An entry. All from its index on are gone.
+    /// A log entry. It replaces all entries from its index on.
     Entry(Entry),
-    /// Term, vote and what is known to be committed.
+    /// The hard state: term, vote and commit index.
     State(Promise),
-    /// There is, or soon will be, a snapshot that ends with this entry.
+    /// A snapshot up to this position exists or is about to be written.
     Snapshot(Position),
 }
 
-/// An error from reading a log.
+/// An error reading the WAL.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
-    /// The disk failed.
+    /// An IO error.
     #[error("cannot be read: {0}")]
     Disk(#[from] io::Error),
-    /// A record that cannot be.
-    #[error("is damaged at byte {offset}: {what}")]
+    /// A corrupt record.
+    #[error("is corrupt at byte {offset}: {what}")]
     Damaged {
-        /// Where the record begins.
+        /// The byte offset of the record.
         offset: u64,
-        /// What is wrong.
+        /// A description of the corruption.
         what: String,
     },
 }
 
-/// A segment that is read from front to back.
+/// Reads one segment sequentially.
 pub struct SegmentReader<R> {
     source: R,
     length: u64,
@@ -80,14 +80,14 @@ pub struct SegmentReader<R> {
     is_last: bool,
 }
 
-/// Goes through the records of all segments, one after the other.
+/// Reads the records of consecutive segments.
 #[derive(Debug, Default)]
 pub struct WalReader {
-    /// Of all data so far; `None` before the first record.
+    /// The rolling checksum, or `None` before the first record.
     checksum: Option<u32>,
 }
 
-/// The number of a segment, and the index that its name says; `None` if the file is none.
+/// Parses a segment file name into (segment number, first index). Returns `None` for other files.
 pub fn segment_name(name: &str) -> Option<(u64, u64)> {
     let (number, index) = name.strip_suffix(".wal")?.split_once('-')?;
     let hex = |text: &str| if text.len() == 16 { u64::from_str_radix(text, 16).ok() } else { None };
@@ -121,7 +121,7 @@ struct SnapshotRecord {
 }
 
 impl<R: Read> SegmentReader<R> {
-    /// A segment of so many bytes. `is_last`: no other follows it.
+    /// Creates a reader for a segment of `length` bytes. `is_last` marks the final segment of the WAL.
     pub fn new(source: R, length: u64, is_last: bool) -> SegmentReader<R> {
         SegmentReader { source, length, offset: 0, is_last }
     }
@@ -130,7 +130,7 @@ impl<R: Read> SegmentReader<R> {
         WalError::Damaged { offset: self.offset, what: what.into() }
     }
 
-    /// The bytes of the next record with what fills them up, and how many are the record's. `None`: there is none.
+    /// Returns the next record with its padding, and its unpadded length. Returns `None` at the end of the segment.
     fn frame(&mut self) -> Result<Option<(Vec<u8>, usize)>, WalError> {
         let left = self.length - self.offset;
         if left < FRAME {
@@ -145,15 +145,15 @@ impl<R: Read> SegmentReader<R> {
         let record = length & !(0xff << 56);
         let padding = if length >> 63 == 1 { length >> 56 & 7 } else { 0 };
         if record + padding > left - FRAME {
-            // Go cuts it off, too (repair.go).
-            return if self.is_last { Ok(None) } else { Err(self.damaged("a record goes beyond the file's end")) };
+            // Go truncates such a record too (repair.go).
+            return if self.is_last { Ok(None) } else { Err(self.damaged("record extends past the end of the file")) };
         }
         let mut bytes = vec![0; (record + padding) as usize];
         self.source.read_exact(&mut bytes)?;
         Ok(Some((bytes, record as usize)))
     }
 
-    /// Whether a crash came while these bytes were written (decoder.go: isTornEntry).
+    /// Whether `bytes` are a torn write (decoder.go: isTornEntry).
     fn is_torn(&self, mut bytes: &[u8]) -> bool {
         let mut offset = self.offset + FRAME;
         while self.is_last && !bytes.is_empty() {
@@ -169,7 +169,7 @@ impl<R: Read> SegmentReader<R> {
 }
 
 impl WalReader {
-    /// The next record of a segment; `None` after the last, where the next segment has to follow.
+    /// Returns the next record, or `None` at the end of the segment. The caller then continues with the next segment.
     pub fn next<R: Read>(&mut self, segment: &mut SegmentReader<R>) -> Result<Option<Record>, WalError> {
         loop {
             let Some((bytes, length)) = segment.frame()? else { return Ok(None) };
@@ -185,22 +185,22 @@ impl WalReader {
         }
     }
 
-    /// `None`: it says nothing but the checksum so far.
+    /// Returns `None` for a checksum record.
     fn decode(&mut self, bytes: &[u8]) -> Result<Option<Record>, String> {
-        let RawRecord { kind, checksum, data } = RawRecord::decode(bytes).map_err(|error| format!("no record: {error}"))?;
+        let RawRecord { kind, checksum, data } = RawRecord::decode(bytes).map_err(|error| format!("invalid record: {error}"))?;
         let (checksum, data) = (checksum.unwrap_or(0), data.unwrap_or_default());
         let kind = kind.unwrap_or(0);
         if kind == kind::CHECKSUM {
-            // The first segment that is left goes on from one that is gone.
+            // The oldest remaining segment continues a deleted one, so its initial checksum cannot be verified.
             if self.checksum.is_some_and(|before| before != checksum) {
-                return Err("the segment does not go on from the one before it".to_owned());
+                return Err("segment checksum does not match the previous segment".to_owned());
             }
             self.checksum = Some(checksum);
             return Ok(None);
         }
         let sum = crc32c::crc32c_append(self.checksum.ok_or("the segment does not begin with a checksum")?, &data);
         if sum != checksum {
-            return Err("the checksum is of other data".to_owned());
+            return Err("checksum mismatch".to_owned());
         }
         let record = meaning(kind, data).map_err(|error| error.to_string())?;
         self.checksum = Some(sum);
@@ -220,7 +220,7 @@ fn meaning(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::Error>>
             let kind = match entry.r#type.unwrap_or(0) {
                 0 => EntryKind::Command,
                 1 => EntryKind::Configuration,
-                other => return Err(format!("entry {position} is of type {other}, which etcd does not write").into()),
+                other => return Err(format!("entry {position} has unsupported type {other}").into()),
             };
             Record::Entry(Entry { position, kind, data: entry.data.unwrap_or_default() })
         }
@@ -233,7 +233,7 @@ fn meaning(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::Error>>
             let SnapshotRecord { index, term } = SnapshotRecord::decode(data)?;
             Record::Snapshot(Position::new(term.unwrap_or(0), index.unwrap_or(0)))
         }
-        other => return Err(format!("there is no record of type {other}").into()),
+        other => return Err(format!("unknown record type {other}").into()),
     })
 }
 
@@ -284,8 +284,8 @@ mod tests {
             entry(3, 3, b""),
         ];
         assert_eq!(found, expected);
-        // What does not go on from the segment before it is another log.
-        assert!(read(&[&first, &written().0]).unwrap_err().to_string().contains("does not go on"));
+        // A segment that breaks the checksum chain belongs to a different WAL.
+        assert!(read(&[&first, &written().0]).unwrap_err().to_string().contains("does not match the previous segment"));
     }
 
     #[test]
@@ -293,14 +293,14 @@ mod tests {
         let (whole, _) = written();
         let count = |bytes: &[u8]| read(&[bytes]).map(|found| found.len()).map_err(|error| error.to_string());
         assert_eq!(count(&whole), Ok(5));
-        assert_eq!(count(&whole[..whole.len() - 100]), Ok(4), "the file ends too early");
+        assert_eq!(count(&whole[..whole.len() - 100]), Ok(4), "truncated file");
         let mut torn = whole.clone();
         torn[1024..1536].fill(0);
         assert_eq!(count(&torn), Ok(4), "a sector was not written");
         let mut rotten = whole.clone();
         rotten[1200] ^= 1;
-        assert!(count(&rotten).unwrap_err().contains("the checksum is of other data"));
-        // In any segment but the last, all was synced.
+        assert!(count(&rotten).unwrap_err().contains("checksum mismatch"));
+        // Only the last segment can be torn: all others were synced.
         assert!(read(&[&torn, &whole]).is_err());
     }
 }

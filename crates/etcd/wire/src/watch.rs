@@ -7,7 +7,7 @@ use keyspace::{CreateWatchRequest, KeyChange, KeyValue, WatchEvent, WatchPayload
 use pb::watch_create_request::FilterType;
 use prost::Message;
 
-/// What a client asks for. Filters that are none are not heeded (v3rpc's FiltersFromRequest).
+/// Converts a create request. Unknown filters are ignored (v3rpc's FiltersFromRequest).
 pub fn watch_request(request: pb::WatchCreateRequest) -> CreateWatchRequest {
     let has = |filter: FilterType| request.filters.contains(&filter.into());
     CreateWatchRequest {
@@ -49,7 +49,7 @@ pub fn watch_response(header: ResponseHeaderWithoutRevision, response: &WatchRes
 fn watch_event(event: &WatchEvent, prev_kv: bool) -> mvccpb::Event {
     let (kind, kv) = match &event.change {
         KeyChange::Put(kv) => (mvccpb::event::EventType::Put, kv.clone()),
-        // Of a deletion the event knows the key and the revision.
+        // A delete event carries only the key and the revision.
         KeyChange::Delete { key } => {
             let kv = KeyValue { key: key.clone(), mod_revision: event.revision.main, ..KeyValue::default() };
             (mvccpb::event::EventType::Delete, kv)
@@ -59,7 +59,7 @@ fn watch_event(event: &WatchEvent, prev_kv: bool) -> mvccpb::Event {
     mvccpb::Event { r#type: kind.into(), kv: Some(kv.into()), prev_kv: before.map(Into::into) }
 }
 
-/// A response in pieces that are smaller than `limit`, of one event at least; all but the last say that there are more
+/// Splits a response into fragments smaller than `limit`, each with at least one event. All but the last have `fragment` set
 /// (v3rpc's sendFragments).
 pub fn fragments(response: pb::WatchResponse, limit: usize) -> impl Iterator<Item = pb::WatchResponse> + Send + use<> {
     let whole = response.events.len() < 2 || response.encoded_len() < limit;
@@ -156,7 +156,7 @@ mod tests {
             assert!(pieces.iter().all(|piece| piece.events.len() == 1 || piece.encoded_len() < limit));
             let events: Vec<_> = pieces.iter().flat_map(|piece| piece.events.clone()).collect();
             assert_eq!(events, whole.events);
-            // None could have held one more.
+            // No fragment could have fit another event.
             for pair in pieces.windows(2) {
                 let more = pb::WatchResponse { events: [&pair[0].events[..], &pair[1].events[..1]].concat(), ..pair[0].clone() };
                 assert!(more.encoded_len() >= limit);

@@ -12,7 +12,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use prost::Message as _;
 
-/// Any bytes: Go's members take them for a name.
+/// Go members accept arbitrary bytes as a name.
 fn name() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..12).prop_map(Bytes::from)
 }
@@ -74,7 +74,7 @@ fn decoded(request: &InternalRaftRequest) -> Result<Option<Command>, String> {
     decoded.map(|decoded| decoded.command).map_err(|why| why.to_string())
 }
 
-/// What a Go member writes for `etcdctl user add alice:secret --user root:…`, and what 3.4 wrote.
+/// Covers the entry that Go etcd writes for `etcdctl user add alice:secret --user root:…`, and the 3.4 form.
 #[test]
 fn a_password_is_a_hash() {
     let add = |password: &'static str, hashed_password: &'static str| {
@@ -88,6 +88,6 @@ fn a_password_is_a_hash() {
         Ok(Some(Command::By(Caller { user: "root".into(), revision: 3 }, Box::new(Command::Auth(add)))))
     };
     assert_eq!(decoded(&add("", "JDJhJDEw")), command(Some(PasswordHash("$2a$10".into()))));
-    assert_eq!(decoded(&add("", "no base64")), command(None), "members refuse it alike");
-    assert!(decoded(&add("secret", "")).unwrap_err().contains("etcd 3.4 and older"));
+    assert_eq!(decoded(&add("", "no base64")), command(None), "invalid base64 decodes to no hash, which all members reject");
+    assert!(decoded(&add("secret", "")).unwrap_err().contains("etcd 3.4 or older"));
 }

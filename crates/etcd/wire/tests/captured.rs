@@ -1,4 +1,4 @@
-//! Every byte that a Go member was heard to say is understood, and would have been said the same way here.
+//! Traffic captured from a Go member decodes, and re-encodes to the same bytes.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, NodeId, Position};
@@ -19,13 +19,13 @@ const US: NodeId = NodeId(0x2dac_a86d_5cb2_bc1a);
 fn messages() -> Vec<ReceivedMessage> {
     let mut decoder = frame::MessageStreamDecoder::new(GO);
     let mut arrived = MESSAGES;
-    std::iter::from_fn(|| decoder.decode(&mut arrived).expect("a Go member said it")).collect()
+    std::iter::from_fn(|| decoder.decode(&mut arrived).expect("decode captured message")).collect()
 }
 
 fn appends() -> Vec<ReceivedMessage> {
     let mut decoder = msgapp::Decoder::new(US, GO);
     let mut arrived = APPENDS;
-    std::iter::from_fn(|| decoder.decode(&mut arrived).expect("a Go member said it")).collect()
+    std::iter::from_fn(|| decoder.decode(&mut arrived).expect("decode captured append")).collect()
 }
 
 fn bodies(received: Vec<ReceivedMessage>) -> Vec<(u64, Body)> {
@@ -127,7 +127,7 @@ fn entries_say_what_clients_did() {
         ]
     );
     assert_eq!(said[0].id, None);
-    // Ids begin with the low end of the member's id and grow.
+    // Ids start with the low bits of the member id and increase.
     let ids: Vec<u64> = said[1..].iter().map(|decoded| decoded.id.unwrap()).collect();
     assert!(ids.is_sorted() && ids.iter().all(|id| id >> 48 == GO.0 & 0xffff), "{ids:x?}");
 }

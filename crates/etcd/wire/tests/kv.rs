@@ -1,4 +1,4 @@
-//! Answers as clients see them, and what is odd in their requests.
+//! KV response encoding and request edge cases.
 
 use bytes::Bytes;
 use etcd_wire::kv::{self, ResponseHeaderWithoutRevision};
@@ -83,7 +83,7 @@ fn by_an_order_that_is_none_nothing_is_sorted() {
         let request = RangeRequest::from(pb::RangeRequest { sort_order, sort_target, ..pb::RangeRequest::default() });
         (request.sort_order, request.sort_target)
     };
-    assert_eq!(read(0, 1), (SortOrder::None, SortTarget::Version), "which etcd takes for ascending");
+    assert_eq!(read(0, 1), (SortOrder::None, SortTarget::Version), "etcd treats this as ascending");
     assert_eq!(read(7, 1), (SortOrder::None, SortTarget::Key));
     assert_eq!(read(2, 9), (SortOrder::Descend, SortTarget::Key));
 }

@@ -1,4 +1,4 @@
-//! Commands and log entries: there and back, as other versions write them, and broken.
+//! Log entry encoding: round trips, formats of other etcd versions, and malformed input.
 
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
@@ -212,12 +212,12 @@ fn what_is_not_known_is_refused() {
     assert_eq!(request(InternalRaftRequest { id: 7, ..InternalRaftRequest::default() }), Err(Malformed::UnknownRequest));
     let asks = Some(pb::DowngradeVersionTestRequest::default());
     let test = InternalRaftRequest { downgrade_version_test: asks, ..InternalRaftRequest::default() };
-    assert_eq!(request(test), Ok(None), "a question changes nothing");
+    assert_eq!(request(test), Ok(None), "a downgrade version test is a no-op");
 }
 
 #[test]
 fn no_v2_method_parses_as_a_message() {
-    // Field 2 is the method in the one message and a message in the other: that tells them apart.
+    // Field 2 distinguishes the two: it is the method in a v2 request and a message in an InternalRaftRequest.
     for method in ["PUT", "POST", "DELETE", "QGET", "SYNC"] {
         let v2 = pb::Request { id: Some(7), method: Some(method.into()), path: Some("/1/x".into()), ..pb::Request::default() };
         assert!(InternalRaftRequest::decode(&v2.encode_to_vec()[..]).is_err(), "{method}");
@@ -268,7 +268,7 @@ fn a_transaction_without_a_bottom_is_refused() {
             let mut outer = Vec::new();
             prost::encoding::encode_key(tag, prost::encoding::WireType::LengthDelimited, &mut outer);
             prost::encoding::encode_varint(txn.len() as u64, &mut outer);
-            // Built from the end, which is the cheap side.
+            // Build in reverse to avoid prepending.
             outer.reverse();
             txn.extend(outer);
         }

@@ -1,4 +1,4 @@
-//! etcd's bytes from outside, and as Go members were heard to say them.
+//! Tests of etcd's wire formats, including traffic captured from Go members.
 
 mod auth;
 mod captured;

@@ -1,4 +1,4 @@
-//! Messages between members: there and back, in pieces, in the forms of three versions, and broken.
+//! Peer messages: round trips, chunked input, the encodings of three etcd versions, and malformed input.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Configuration, Entry, EntryKind, GatherBuffer, NodeId, Position, Snapshot};
@@ -29,7 +29,7 @@ fn kind() -> impl Strategy<Value = EntryKind> {
     prop_oneof![Just(EntryKind::Command), Just(EntryKind::Configuration)]
 }
 
-/// Entries that may follow `previous`: indexes grow by one, terms never fall.
+/// Entries that can follow `previous`: indexes are consecutive and terms never decrease.
 fn entries(previous: Position) -> impl Strategy<Value = Vec<Entry>> {
     vec((0..2u64, kind(), data()), 0..6).prop_map(move |entries| {
         let mut position = previous;
@@ -80,7 +80,7 @@ fn other() -> impl Strategy<Value = Body> {
 
 fn any_message() -> impl Strategy<Value = Envelope> {
     prop_oneof![append(), (any::<u64>(), other())].prop_map(|(term, body)| {
-        // Those who forward speak beside the terms.
+        // Forwarded requests carry term 0.
         let term = if matches!(body, Body::Propose { .. } | Body::ReadIndex { .. }) { 0 } else { term };
         from_remote(term, body)
     })
@@ -95,7 +95,7 @@ proptest! {
         prop_assert_eq!(message::decode(REMOTE, &out), Ok(ReceivedMessage::Message(envelope)));
     }
 
-    /// What we write is what a generated encoder writes if every field is set, zero or not.
+    /// The output equals that of a generated encoder with every field explicitly set.
     #[test]
     fn zeros_are_written_as_35_writes_them(envelope in any_message()) {
         let mut out = BytesMut::new();
@@ -104,7 +104,7 @@ proptest! {
         prop_assert_eq!(full.encode_to_vec(), out);
     }
 
-    /// 3.7 leaves out what is not set; 3.6 writes no empty snapshot, but always `vote`.
+    /// 3.7 omits unset fields. 3.6 omits the empty snapshot but always writes `vote`.
     #[test]
     fn the_forms_of_36_and_37_are_taken(envelope in any_message()) {
         let mut out = BytesMut::new();
@@ -162,7 +162,7 @@ proptest! {
         prop_assert_eq!(received, expected);
     }
 
-    /// A leader's stream: one full append, then mostly short ones, with steps back and changes of term between.
+    /// A leader's stream: one full append, then mostly compact ones, with occasional rewinds and term changes.
     #[test]
     fn a_leaders_stream_is_read_as_it_was_meant(
         steps in vec((0..4usize, 0..8u8, prop_oneof![1..20usize, 4000..4200usize]), 1..30),
@@ -173,8 +173,8 @@ proptest! {
         let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
         for (count, choice, length) in steps {
             match choice {
-                0 => last.index = 7, // the follower refused: back
-                1 => term += 1,      // another term
+                0 => last.index = 7, // rewind after a rejection
+                1 => term += 1,      // new term
                 _ => {}
             }
             let entry = |index| Entry { position: Position::new(term, index), kind: EntryKind::Command, data: vec![index as u8; length].into() };
@@ -206,7 +206,7 @@ proptest! {
         }
     }
 
-    /// A sound message with a few bytes changed goes deeper than noise does.
+    /// A valid message with a few mutated bytes reaches more of the decoder than random input.
     #[test]
     fn damaged_messages_are_refused_and_never_worse(
         envelope in any_message(),
@@ -350,21 +350,21 @@ fn entry(kind: u32, term: u64, index: u64) -> pb::Entry {
 #[test]
 fn refusals_name_what_was_wrong() {
     let say = |message: pb::Message| message::decode(REMOTE, &message.encode_to_vec()).unwrap_err().to_string();
-    assert_eq!(say(app(vec![entry(0, 4, 9)])), "entry (4, 9) where one after (4, 7) belongs");
-    assert_eq!(say(app(vec![entry(0, 3, 8)])), "entry (3, 8) where one after (4, 7) belongs");
-    assert_eq!(say(app(vec![entry(0, 6, 8)])), "entry (6, 8) in a message of term 5");
-    assert_eq!(say(app(vec![entry(2, 4, 8)])), "entry (4, 8) of type 2; known are 0 (normal) and 1 (ConfChange)");
+    assert_eq!(say(app(vec![entry(0, 4, 9)])), "entry (4, 9) cannot follow entry (4, 7)");
+    assert_eq!(say(app(vec![entry(0, 3, 8)])), "entry (3, 8) cannot follow entry (4, 7)");
+    assert_eq!(say(app(vec![entry(0, 6, 8)])), "entry (6, 8) has a higher term than its message (term 5)");
+    assert_eq!(say(app(vec![entry(2, 4, 8)])), "entry (4, 8) has unsupported type 2: expected 0 (normal) or 1 (ConfChange)");
     let last = pb::Message { index: Some(u64::MAX), ..app(vec![entry(0, 4, 0)]) };
-    assert_eq!(say(last), "entry (4, 0) where one after (4, 18446744073709551615) belongs");
+    assert_eq!(say(last), "entry (4, 0) cannot follow entry (4, 18446744073709551615)");
 
     let of = |kind| pb::Message { r#type: Some(kind), from: Some(2), ..pb::Message::default() };
     assert_eq!(say(of(2)), "message of type 2 without entries");
     assert_eq!(say(of(7)), "message of type 7 without a snapshot's index and members");
-    assert_eq!(say(of(15)), "message of type 15 without the one entry that names the read");
+    assert_eq!(say(of(15)), "message of type 15 without exactly one entry for the read context");
     let state = pb::ConfState { voters: vec![1], voters_outgoing: vec![2], ..pb::ConfState::default() };
     let metadata = pb::SnapshotMetadata { conf_state: Some(state), index: Some(1), term: Some(1) };
     let joint = pb::Message { snapshot: Some(pb::Snapshot { data: None, metadata: Some(metadata) }), ..of(7) };
-    assert_eq!(say(joint), "joint configuration in a snapshot");
+    assert_eq!(say(joint), "unsupported joint configuration in a snapshot");
 }
 
 #[test]
@@ -373,13 +373,13 @@ fn lengths_are_not_believed() {
     assert_eq!(decoder.decode(&mut &frame::LIMIT.to_be_bytes()[..]), Ok(None));
 
     let error = frame::MessageStreamDecoder::new(REMOTE).decode(&mut &u64::MAX.to_be_bytes()[..]).unwrap_err();
-    assert_eq!(error.to_string(), "message: 18446744073709551615 bytes; at most 536870912 are taken");
+    assert_eq!(error.to_string(), "message is too large: 18446744073709551615 bytes, the limit is 536870912");
 
     let announce = |count: u64| msgapp::Decoder::new(LOCAL, REMOTE).decode(&mut &[&[1], &count.to_be_bytes()[..]].concat()[..]);
-    assert_eq!(announce(1 << 18), Ok(None), "so many entries may come, but none has");
+    assert_eq!(announce(1 << 18), Ok(None), "a count at the limit waits for more input");
     assert!(matches!(announce((1 << 18) + 1), Err(Malformed::TooLong { .. })));
 
-    // Entries of two bytes each would take far more room than they came in.
+    // Two-byte entries would take far more memory once decoded.
     let many: Vec<u8> = [0x08, 0x02].into_iter().chain([0x3a, 0x00].repeat((1 << 18) + 1)).collect();
     assert!(matches!(message::decode(REMOTE, &many), Err(Malformed::TooLong { .. })));
 }
@@ -396,14 +396,14 @@ fn an_append_says_only_what_is_new() {
         out[0]
     };
     let (full, short) = (2, 1);
-    assert_eq!(send(3, (2, 10), &[(2, 11)]), full, "the first on a connection");
-    assert_eq!(send(3, (2, 11), &[(3, 12)]), full, "what is before it is of an older term");
+    assert_eq!(send(3, (2, 10), &[(2, 11)]), full, "first append on the connection");
+    assert_eq!(send(3, (2, 11), &[(3, 12)]), full, "the previous entry has an older term");
     assert_eq!(send(3, (3, 12), &[(3, 13), (3, 14)]), short);
-    assert_eq!(send(3, (3, 14), &[]), short, "nothing but a commit index");
+    assert_eq!(send(3, (3, 14), &[]), short, "commit index only");
     assert_eq!(send(3, (3, 14), &[(3, 15)]), short);
-    assert_eq!(send(3, (3, 12), &[(3, 13)]), full, "a step back");
-    assert_eq!(send(4, (3, 13), &[]), full, "another term");
-    // The receiver now believes that (4, 13) was told; no append says so.
+    assert_eq!(send(3, (3, 12), &[(3, 13)]), full, "rewind");
+    assert_eq!(send(4, (3, 13), &[]), full, "new term");
+    // The stream position is now (4, 13), which matches no append's previous entry.
     assert_eq!(send(4, (3, 13), &[(4, 14)]), full);
     assert_eq!(send(4, (4, 14), &[(4, 15)]), short);
 }
@@ -445,7 +445,7 @@ fn large_entries_leave_from_where_they_lie() {
         from_remote(3, Body::Append { previous: Position::new(3, index), entries, commit: 0 })
     };
     let (mut encoder, mut out) = (msgapp::Encoder::new(), GatherBuffer::default());
-    // A full append, a short one, and a proposal that a follower forwards.
+    // A full append, a compact one, and a forwarded proposal.
     encoder.encode(&append(1), &mut out);
     encoder.encode(&append(2), &mut out);
     frame::encode(&from_remote(0, Body::Propose { proposals: vec![(EntryKind::Command, data.clone())] }), &mut out);

@@ -1,4 +1,4 @@
-//! JSON of every request and answer, beside that of a library that knows all of protobuf.
+//! Compares JSON transcoding of every request and response with a full protobuf library.
 
 use consensus::Chance;
 use etcd_wire::pb::DESCRIPTORS;
@@ -11,12 +11,12 @@ fn pick<T: Clone>(chance: &mut Chance, among: &[T]) -> T {
     among[chance.below(among.len() as u64) as usize].clone()
 }
 
-/// Mostly what fits the kind, in every spelling that there is.
+/// Generates mostly valid values for `kind`, in every accepted representation.
 fn any_value(chance: &mut Chance, kind: &Kind, depth: u32) -> Value {
     if chance.one_in(1, 40) {
         let odd = json!([null, true, -1, 1.5, 4_294_967_296_u64, 1e19, 1e30, "", "x", "-1", "a-_+", [], [null], [[]], {}]);
         let odd = pick(chance, odd.as_array().unwrap());
-        // Where grpc-gateway v1 differs from protobuf's rules, see `the_spellings_of_both_gateway_versions_are_accepted`.
+        // Skip cases where grpc-gateway v1 deviates from the protobuf mapping. See `accepts_input_of_both_gateway_versions`.
         let differs = matches!(
             (kind, &odd, depth),
             (Kind::Enum(_), Value::String(_), _) | (Kind::Bytes, Value::Array(_), _) | (_, Value::Null, 0)
@@ -34,7 +34,7 @@ fn any_value(chance: &mut Chance, kind: &Kind, depth: u32) -> Value {
         Kind::Uint32 => json!([0, 7, "12", u32::MAX]),
         Kind::String => json!(["", "ann", "<a href=\"\">\u{2028}\n\\é{["]),
         Kind::Bytes => json!(["", "Zm9v", "Zg==", "Zg", "Zh", "+/8=", "-_8"]),
-        other => panic!("{other:?} is new"),
+        other => panic!("unsupported field kind {other:?}"),
     };
     pick(chance, fitting.as_array().unwrap())
 }
@@ -55,7 +55,7 @@ fn any_object(chance: &mut Chance, kind: &MessageDescriptor, depth: u32) -> Valu
     object.into()
 }
 
-/// Whether the text was taken.
+/// Checks that both implementations agree on `text`, and returns whether it was accepted.
 fn compare(ours: &'static MessageType, theirs: &MessageDescriptor, text: &str) -> bool {
     let form = DeserializeOptions::new().deny_unknown_fields(false);
     let wanted = DynamicMessage::deserialize_with_options(theirs.clone(), &mut serde_json::Deserializer::from_str(text), &form);
@@ -96,7 +96,7 @@ fn every_method_reads_and_writes_what_protobufs_rules_say() {
 fn an_error_names_the_field_and_what_it_takes() {
     let error = |text: &str| from_json(MessageType::named("etcdserverpb.TxnRequest").unwrap(), text.as_bytes()).unwrap_err();
     let lease = error(r#"{"success":[{"requestPut":{"lease":"soon"}}]}"#);
-    assert!(lease.contains("expected a signed integer of 64 bits for lease at line 1"), "{lease}");
+    assert!(lease.contains("expected a signed 64-bit integer for lease at line 1"), "{lease}");
     assert!(error(r#"{"success":{}}"#).contains("expected a list for success"));
     assert!(error(&r#"{"success":[{"request_txn":"#.repeat(1_000)).contains("recursion limit"));
 }

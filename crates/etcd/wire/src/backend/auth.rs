@@ -1,4 +1,4 @@
-//! Users and roles in a Go member's file.
+//! Users and roles in Go etcd's backend file.
 
 use super::{EncodedBucket, big};
 use crate::pb::authpb;
@@ -9,7 +9,7 @@ use prost::Message;
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
 
-/// The buckets `auth`, `authRoles` and `authUsers`.
+/// Encodes the `auth`, `authRoles` and `authUsers` buckets.
 pub(crate) fn buckets(store: &AuthStore) -> [EncodedBucket; 3] {
     let enabled = store.switch.map(|on| (ENABLED.to_vec(), vec![u8::from(on)]));
     let revision = (REVISION.to_vec(), big(store.revision));
@@ -29,7 +29,7 @@ pub(crate) fn buckets(store: &AuthStore) -> [EncodedBucket; 3] {
     ]
 }
 
-/// Takes in a row of one of them.
+/// Loads a row of an auth bucket into `store`.
 pub(super) fn take(store: &mut AuthStore, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), String> {
     match (bucket, key) {
         ("auth", ENABLED) => store.switch = Some(value == [1]),
@@ -47,11 +47,11 @@ pub(super) fn take(store: &mut AuthStore, bucket: &str, key: &[u8], value: &[u8]
             let no_password = options.map(|options| options.no_password);
             store.users.insert(name, User { password: PasswordHash(password), roles, no_password });
         }
-        _ => return Err("it is not known".to_owned()),
+        _ => return Err("unknown key".to_owned()),
     }
     Ok(())
 }
 
 fn check_name(key: &[u8], name: &[u8]) -> Result<(), String> {
-    if name.is_empty() || key != name { Err(format!("it holds {:?}", name.escape_ascii().to_string())) } else { Ok(()) }
+    if name.is_empty() || key != name { Err(format!("key does not match name {:?}", name.escape_ascii().to_string())) } else { Ok(()) }
 }

@@ -1,6 +1,7 @@
-//! Parses the rows of a Go member's file.
+//! Parses the rows of Go etcd's backend file.
 //!
-//! Another program wrote the file, so a row is refused unless it is understood or known to be irrelevant. A user might rely on it.
+//! A row is rejected unless it is recognized or known to be irrelevant, because skipping it could drop data that a user relies
+//! on.
 
 use super::{KEYS, auth};
 use crate::json::Member;
@@ -12,44 +13,44 @@ use keyspace::{Alarm, AlarmKind, AuthStore, KeyChange, LeaseTerms, Revision, Sna
 use prost::Message;
 use std::collections::BTreeMap;
 
-/// A row that cannot be understood.
+/// An unrecognized or invalid row.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("row {} of bucket {bucket} is not understood: {why}", .key.escape_ascii())]
+#[error("cannot parse row {} in bucket {bucket}: {why}", .key.escape_ascii())]
 pub struct UnknownRow {
     /// The bucket's name.
     pub bucket: String,
     /// The row's key.
     pub key: Vec<u8>,
-    /// What is wrong with it.
+    /// The reason for rejecting the row.
     pub why: String,
 }
 
-/// The contents of a file apart from the keys.
+/// The contents of a backend file, except for the `key` bucket.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BackendStateWithoutKeys {
-    /// The last entry whose effect is in the file. Its term is 0 before etcd 3.5, which did not write it.
+    /// The last applied entry. Its term is 0 before etcd 3.5, which did not store it.
     pub applied: Position,
-    /// The last compaction, which may not have removed everything yet; below 1: none.
+    /// The compact revision, or below 1 if never compacted. Compacted rows may still be present.
     pub compacted: i64,
-    /// By id.
+    /// Leases by id.
     pub leases: BTreeMap<i64, LeaseTerms>,
-    /// By id. None before etcd 3.5, which had them elsewhere.
+    /// Members by id. Empty before etcd 3.5, which stored them elsewhere.
     pub members: SmallMap<u64, keyspace::Member>,
-    /// Those that were removed.
+    /// Ids of removed members.
     pub removed: SmallSet<u64>,
-    /// The version that all members spoke.
+    /// The negotiated cluster version.
     pub cluster_version: Option<String>,
     /// The version of the file's schema, since etcd 3.6.
     pub storage_version: Option<String>,
     /// Users and roles.
     pub auth: AuthStore,
-    /// Whether the members were on their way to an older version.
+    /// Whether a cluster downgrade was in progress.
     pub downgrades: bool,
     alarms: SmallSet<Alarm>,
 }
 
 impl BackendStateWithoutKeys {
-    /// Takes in a row of any bucket but that of the keys.
+    /// Loads a row of any bucket other than `key`.
     pub fn take(&mut self, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), UnknownRow> {
         let taken = match bucket {
             "alarm" => self.alarm(key),
@@ -61,15 +62,15 @@ impl BackendStateWithoutKeys {
                 self.removed.insert(id);
             }),
             "meta" => self.meta(key, value),
-            _ => Err("there is no such bucket in etcd 3.4 to 3.7".to_owned()),
+            _ => Err("no such bucket in etcd 3.4 to 3.7".to_owned()),
         };
         taken.map_err(|why| UnknownRow { bucket: bucket.to_owned(), key: key.to_vec(), why })
     }
 
-    /// The beginning of our snapshot with the same in it. `newest`: the revision of the last row of the keys.
+    /// Builds the equivalent Quorate snapshot head. `last_revision` is the revision of the last row in the `key` bucket.
     pub fn head(&self, newest: i64) -> SnapshotHead {
         let compacted = if self.compacted > 0 { self.compacted } else { -1 };
-        // All that was written last may have been compacted (etcd: store.restore).
+        // Compaction may have removed the most recent rows (etcd: store.restore).
         let revision = newest.max(compacted).max(1);
         let mut head = SnapshotHead::new(self.applied, revision, compacted, self.alarms.clone());
         head.members = self.members.values().cloned().collect();
@@ -82,11 +83,11 @@ impl BackendStateWithoutKeys {
     fn alarm(&mut self, key: &[u8]) -> Result<(), String> {
         let AlarmMember { member_id: member, alarm } = AlarmMember::decode(key).map_err(|error| error.to_string())?;
         let alarm = match alarm {
-            // etcd keeps what was never raised, too, and it means nothing.
+            // etcd also stores alarms of type NONE, which have no effect.
             0 => return Ok(()),
             1 => AlarmKind::NoSpace,
             2 => AlarmKind::Corrupt,
-            other => return Err(format!("there is no alarm {other}")),
+            other => return Err(format!("unknown alarm type {other}")),
         };
         self.alarms.insert(Alarm { alarm, member });
         Ok(())
@@ -99,7 +100,7 @@ impl BackendStateWithoutKeys {
                 let info: serde_json::Value = serde_json::from_slice(value).map_err(|error| error.to_string())?;
                 self.downgrades = info["enabled"] == true;
             }
-            _ => return Err("it is not known".to_owned()),
+            _ => return Err("unknown key".to_owned()),
         }
         Ok(())
     }
@@ -107,7 +108,7 @@ impl BackendStateWithoutKeys {
     fn lease(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
         let lease = Lease::decode(value).map_err(|error| error.to_string())?;
         if key != lease.id.to_be_bytes() {
-            return Err(format!("it holds lease {:x}", lease.id));
+            return Err(format!("key does not match lease {:x}", lease.id));
         }
         self.leases.insert(lease.id, LeaseTerms { ttl: lease.ttl, remaining_ttl: lease.remaining_ttl });
         Ok(())
@@ -116,7 +117,7 @@ impl BackendStateWithoutKeys {
     fn member(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
         let member: Member = serde_json::from_slice(value).map_err(|error| error.to_string())?;
         if id(key)? != member.id {
-            return Err(format!("it holds member {:x}", member.id));
+            return Err(format!("key does not match member {:x}", member.id));
         }
         let Member { id, peer_urls, is_learner, name, client_urls } = member;
         self.members.insert(id, keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: false });
@@ -127,15 +128,15 @@ impl BackendStateWithoutKeys {
         match key {
             b"consistent_index" => self.applied.index = big(value)?,
             b"term" => self.applied.epoch = big(value)?,
-            // What is scheduled is compacted, whether or not all of it was removed.
+            // A scheduled compaction is in effect even if it has not finished.
             b"finishedCompactRev" | b"scheduledCompactRev" => self.compacted = self.compacted.max(revision(value)?.main),
-            // The members say as much.
+            // Redundant with the `members` bucket.
             b"confState" => {}
             b"storageVersion" if ["3.6.", "3.7."].iter().any(|known| value.starts_with(known.as_bytes())) => {
                 self.storage_version = Some(value.escape_ascii().to_string());
             }
-            b"storageVersion" => return Err(format!("{} is newer than this program", value.escape_ascii())),
-            _ => return Err("it is not known".to_owned()),
+            b"storageVersion" => return Err(format!("storage version {} is newer than this release supports", value.escape_ascii())),
+            _ => return Err("unknown key".to_owned()),
         }
         Ok(())
     }
@@ -152,8 +153,8 @@ struct Lease {
     remaining_ttl: i64,
 }
 
-/// A row of the keys: when something changed, and what. `None` is what a restore leaves that only raises the revision (etcdutl:
-/// unsafeBumpBucketsRevision): a row without a value, which counts in checksums.
+/// Decodes a row of the `key` bucket. The change is `None` for the empty row that a restore writes to bump the revision (etcdutl:
+/// unsafeBumpBucketsRevision). Such a row is included in checksums.
 pub fn key_row(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), UnknownRow> {
     change(key, value).map_err(|why| UnknownRow { bucket: KEYS.to_owned(), key: key.to_vec(), why })
 }
@@ -167,37 +168,37 @@ fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), Str
         KeyValue::decode(value).map_err(|error| error.to_string())?;
     if key.is_empty() {
         let raised = !deleted && version == 0;
-        return if raised { Ok((at, None)) } else { Err("it has no key".to_owned()) };
+        return if raised { Ok((at, None)) } else { Err("empty key".to_owned()) };
     }
     if deleted {
         return Ok((at, Some(KeyChange::Delete { key })));
     }
     if mod_revision != at.main {
-        return Err(format!("it says that it was written at revision {mod_revision}"));
+        return Err(format!("mod_revision {mod_revision} does not match the row's revision"));
     }
     Ok((at, Some(KeyChange::Put(keyspace::KeyValue { key, create_revision, mod_revision, version, value, lease }))))
 }
 
-/// main │ _ │ sub
+/// Parses `main │ _ │ sub`.
 fn revision(bytes: &[u8]) -> Result<Revision, String> {
     let numbers = bytes.split_at_checked(8).and_then(|(main, rest)| {
         let sub = rest.strip_prefix(b"_")?;
         let number = |bytes: &[u8]| Some(i64::from_be_bytes(bytes.try_into().ok()?)).filter(|&number| number >= 0);
         Some(Revision::new(number(main)?, number(sub)?))
     });
-    numbers.ok_or_else(|| format!("{} is no revision", bytes.escape_ascii()))
+    numbers.ok_or_else(|| format!("invalid revision {}", bytes.escape_ascii()))
 }
 
 pub(super) fn big(bytes: &[u8]) -> Result<u64, String> {
-    bytes.try_into().map(u64::from_be_bytes).map_err(|_| format!("{} is no number of eight bytes", bytes.escape_ascii()))
+    bytes.try_into().map(u64::from_be_bytes).map_err(|_| format!("invalid 8-byte integer {}", bytes.escape_ascii()))
 }
 
 fn id(hex: &[u8]) -> Result<u64, String> {
-    u64::from_str_radix(&text(hex)?, 16).map_err(|_| "it is no id".to_owned())
+    u64::from_str_radix(&text(hex)?, 16).map_err(|_| "invalid member id".to_owned())
 }
 
 fn text(bytes: &[u8]) -> Result<String, String> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| format!("{} is no text", bytes.escape_ascii()))
+    String::from_utf8(bytes.to_vec()).map_err(|_| format!("invalid UTF-8 in {}", bytes.escape_ascii()))
 }
 
 #[cfg(test)]
@@ -251,15 +252,15 @@ mod tests {
         };
         assert_eq!(
             complaint("quotas", b"a", b""),
-            "row a of bucket quotas is not understood: there is no such bucket in etcd 3.4 to 3.7"
+            "cannot parse row a in bucket quotas: no such bucket in etcd 3.4 to 3.7"
         );
         assert_eq!(
             complaint("meta", b"term", b"\x01"),
             r"row term of bucket meta is not understood: \x01 is no number of eight bytes"
         );
         assert!(complaint("meta", b"storageVersion", b"4.0.0").contains("4.0.0 is newer"));
-        assert!(complaint("members", b"2", br#"{"id":3}"#).contains("it holds member 3"));
-        assert!(complaint("authUsers", b"alice", b"\x0a\x03bob").contains("it holds \"bob\""));
+        assert!(complaint("members", b"2", br#"{"id":3}"#).contains("key does not match member 3"));
+        assert!(complaint("authUsers", b"alice", b"\x0a\x03bob").contains("key does not match name \"bob\""));
     }
 
     #[test]

@@ -1,6 +1,7 @@
-//! Requests about users and roles, as the log carries them.
+//! Log encoding of auth requests.
 //!
-//! A password is in there as bcrypt's text in base64. etcd 3.4 and older wrote it as it was typed, and each member made a hash of its own.
+//! Passwords are stored as base64-encoded bcrypt hashes. etcd 3.4 and older logged the plaintext, and each member hashed it
+//! independently.
 
 use crate::Malformed;
 use crate::pb::authpb;
@@ -14,20 +15,20 @@ use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use keyspace::{AuthRequest, Caller, PasswordHash, Permission, PermissionKind};
 
-/// As lenient as Go's about the last letter.
+/// Accepts nonzero trailing bits, like Go's decoder.
 const BASE64: GeneralPurpose =
     GeneralPurpose::new(&base64::alphabet::STANDARD, GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true));
 
-/// What stands for a password that is no hash of one.
+/// Invalid base64 that encodes a missing password hash.
 const NO_HASH: &[u8] = b"=";
 
-/// Who asks, if the header says so.
+/// Returns the caller, if the header has one.
 pub(super) fn caller(header: Option<&RequestHeader>) -> Option<Caller> {
     let RequestHeader { username, auth_revision, .. } = header?;
     (!username.is_empty() || *auth_revision != 0).then(|| Caller { user: username.clone(), revision: *auth_revision })
 }
 
-/// The request about users and roles, if it is one.
+/// Extracts the auth request, if any.
 pub(super) fn decode(request: &mut InternalRaftRequest) -> Result<Option<AuthRequest>, Malformed> {
     Ok(Some(if request.auth_enable.is_some() {
         AuthRequest::Enable
@@ -72,7 +73,7 @@ pub(super) fn decode(request: &mut InternalRaftRequest) -> Result<Option<AuthReq
 
 fn hash(typed: &[u8], hashed: &[u8]) -> Result<Option<PasswordHash>, Malformed> {
     if hashed.is_empty() && !typed.is_empty() {
-        return Err(Malformed::Unsupported("a password as it was typed, which etcd 3.4 and older wrote into the log".to_owned()));
+        return Err(Malformed::Unsupported("plaintext password logged by etcd 3.4 or older".to_owned()));
     }
     let lines: Vec<u8> = hashed.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect();
     Ok(BASE64.decode(lines).ok().map(|hash| PasswordHash(hash.into())))
@@ -82,7 +83,7 @@ fn hashed(password: Option<&PasswordHash>) -> Bytes {
     password.map_or(Bytes::from_static(NO_HASH), |PasswordHash(hash)| BASE64.encode(hash).into())
 }
 
-/// Puts a request into its envelope.
+/// Sets the field of `request` that corresponds to `auth_request`.
 pub(super) fn encode(asked: &AuthRequest, request: &mut InternalRaftRequest) {
     let named = |name: &Bytes| Some(LoggedName { name: name.clone() });
     match asked {

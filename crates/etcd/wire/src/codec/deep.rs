@@ -1,15 +1,15 @@
 //! Decodes transactions that are nested too deeply for the generated code.
 //!
-//! prost reads a hundred messages within each other and refuses more. In the log a transaction lies deeper than in its client's call,
-//! and Go members take any depth that `--max-txn-ops` leaves room for; a member that cannot read an entry which others apply has to stop.
-//! So what prost finds too deep is read here, level by level, each of which is shallow.
+//! prost limits message nesting to 100 levels. A transaction is nested more deeply in the log than in the client's request, and
+//! Go members accept any depth that `--max-txn-ops` allows. A member that cannot decode an entry which the others apply must
+//! stop, so such entries are decoded here, one level at a time.
 
 use crate::pb::etcdserverpb::{self as pb, RequestHeader};
 use bytes::Bytes;
 use keyspace::{Op, TxnRequest};
 use prost::{DecodeError, Message};
 
-/// How many transactions may lie within each other: more than etcd's own bound of 128 operations lets through, and few enough for any stack.
+/// Maximum transaction nesting depth: more than etcd's limit of 128 operations allows, and low enough for any stack.
 const LEVELS_MAX: usize = 512;
 
 /// The fields of an InternalRaftRequest that matter here.
@@ -17,7 +17,7 @@ const LEVELS_MAX: usize = 512;
 struct UndecodedRequest {
     #[prost(uint64, tag = "1")]
     id: u64,
-    /// A request of the v2 API has its method here.
+    /// A v2 request has its method in this field.
     #[prost(bytes = "bytes", optional, tag = "2")]
     v2: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = "6")]
@@ -44,7 +44,7 @@ struct UndecodedTxnOp {
     txn: Option<Bytes>,
 }
 
-/// The header, with the id, and the transaction, if this is an InternalRaftRequest that holds one.
+/// Returns the header (including the request id) and the transaction, if `data` is an InternalRaftRequest that holds one.
 pub(super) fn decode(data: &Bytes) -> Result<Option<(RequestHeader, TxnRequest)>, DecodeError> {
     let UndecodedRequest { id, v2: None, txn: Some(txn), header } = UndecodedRequest::decode(data.clone())? else {
         return Ok(None);
@@ -56,7 +56,7 @@ pub(super) fn decode(data: &Bytes) -> Result<Option<(RequestHeader, TxnRequest)>
     Ok(level(txn, LEVELS_MAX)?.map(|txn| (header, txn)))
 }
 
-/// `None`: deeper than `levels`.
+/// Returns `None` if the nesting exceeds `levels`.
 fn level(txn: Bytes, levels: usize) -> Result<Option<TxnRequest>, DecodeError> {
     let Some(left) = levels.checked_sub(1) else { return Ok(None) };
     let UndecodedTxn { compare, success, failure } = UndecodedTxn::decode(txn)?;
@@ -67,7 +67,7 @@ fn level(txn: Bytes, levels: usize) -> Result<Option<TxnRequest>, DecodeError> {
 
 fn op(bytes: Bytes, levels: usize) -> Result<Option<Op>, DecodeError> {
     let within = UndecodedTxnOp::decode(bytes.clone())?;
-    // Of several fields the last would count, and generated code knows which that is.
+    // With several oneof fields the last one wins. Leave that case to the generated code.
     if within.encoded_len() != bytes.len() {
         return pb::RequestOp::decode(bytes).map(|op| Some(op.into()));
     }

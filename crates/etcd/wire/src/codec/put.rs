@@ -1,28 +1,28 @@
 //! A fast path that converts directly between [`PutRequest`] and bytes. Most log entries are puts.
 //!
-//! A message that may be any of two dozen requests is a kilobyte in memory, whichever it is: to make one only to take it apart again
-//! costs more than all that a put says. So a put is written straight through, and read back by its one usual shape:
+//! InternalRaftRequest has fields for two dozen request types and takes a kilobyte of memory. Building one costs more than
+//! encoding the put itself, so puts are written directly and decoded by matching their usual layout:
 //!
 //! ```text
 //! │ 4: put │ length │ key, value, lease, … │ 100: header │ length │ 1: id │ 2: user │ 3: auth revision │
 //! ```
 //!
-//! Whatever has another shape is none of this file's business: [`decode`] says `None`, and the message is read in full.
+//! For any other layout, [`decode`] returns `None` and the caller falls back to the generated decoder.
 
 use crate::peer::raftpb::{field, open, varint_size};
 use bytes::{BufMut, Bytes};
 use keyspace::{Caller, PutRequest};
 use std::ops::Range;
 
-/// The number and type of the field `put`.
+/// Tag (field number and wire type) of the `put` field.
 const PUT: u8 = 4 << 3 | 2;
-/// Those of the field `header`: 100 << 3 | 2, as a varint.
+/// Tag of the `header` field: 100 << 3 | 2, as a varint.
 const HEADER: [u8; 2] = [0xa2, 0x06];
 
-/// An InternalRaftRequest that holds this put, under this id, for this caller.
+/// Encodes an InternalRaftRequest that holds `put`.
 pub(super) fn encode(id: u64, caller: Option<&Caller>, put: &PutRequest) -> Bytes {
     let PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease } = put;
-    // Two's complement, as protobuf has it.
+    // Protobuf encodes int64 as two's complement.
     let lease = *lease as u64;
     let flags = [(4, *prev_kv), (5, *ignore_value), (6, *ignore_lease)];
     let lease_size = if lease == 0 { 0 } else { 1 + varint_size(lease) };
@@ -64,7 +64,7 @@ fn put_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// The id, the caller and the put, if this is an InternalRaftRequest of the usual shape with nothing else in it.
+/// Returns the request id, caller and put, if `data` is an InternalRaftRequest with exactly the usual layout.
 pub(super) fn decode(data: &Bytes) -> Option<(u64, Option<Caller>, PutRequest)> {
     let mut all = Reader { data, at: 0, end: data.len() };
     if all.byte()? != PUT {
@@ -100,7 +100,7 @@ pub(super) fn decode(data: &Bytes) -> Option<(u64, Option<Caller>, PutRequest)> 
     all.is_empty().then_some((id, caller, put))
 }
 
-/// The unread rest of a message.
+/// A cursor over an encoded message.
 struct Reader<'a> {
     data: &'a [u8],
     at: usize,
@@ -126,7 +126,7 @@ impl Reader<'_> {
         Some(value)
     }
 
-    /// Other numbers than these two nobody writes.
+    /// Accepts only 0 and 1, the values that encoders write.
     fn flag(&mut self) -> Option<bool> {
         match self.byte()? {
             0 => Some(false),
@@ -135,7 +135,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Where the bytes lie whose length comes next.
+    /// Reads a length prefix and returns the range of the payload.
     fn block(&mut self) -> Option<Range<usize>> {
         let length = usize::try_from(self.varint()?).ok()?;
         let from = self.at;
@@ -202,7 +202,7 @@ mod tests {
         ) {
             let mut bytes = encode(id, caller.as_ref(), &put).to_vec();
             for (at, to) in changes {
-                // Mostly where tags and lengths are.
+                // Favor the first bytes, which hold tags and lengths.
                 let at = at.index(if to % 4 == 0 { bytes.len() } else { bytes.len().min(12) });
                 bytes[at] = to;
             }
@@ -211,7 +211,7 @@ mod tests {
             }
             let bytes = Bytes::from(bytes);
             if let Some((id, caller, put)) = decode(&bytes) {
-                let read = InternalRaftRequest::decode(bytes).expect("what is taken here is taken there");
+                let read = InternalRaftRequest::decode(bytes).expect("prost accepts whatever the fast path accepts");
                 prop_assert_eq!(&read, &generated(id, caller.as_ref(), &put));
             }
         }

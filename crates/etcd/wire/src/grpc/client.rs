@@ -1,4 +1,4 @@
-//! The client's side of a call.
+//! The client side of gRPC calls.
 
 use super::{Message, OutgoingMessage, ProtobufCodec, Streaming, outgoing, read};
 use bytes::Bytes;
@@ -27,22 +27,22 @@ impl<T> GrpcTransport for T where
 {
 }
 
-/// Calls methods by their paths.
+/// A gRPC client that calls methods by path.
 #[derive(Clone, Debug)]
 pub struct Client<T>(Grpc<T>);
 
 impl<T: GrpcTransport> Client<T> {
-    /// Calls over a connection that knows its own address.
+    /// Creates a client over a connection that supplies the origin.
     pub fn new(connection: T) -> Client<T> {
         Client(Grpc::new(connection))
     }
 
-    /// Calls a server at this address over a connection.
+    /// Creates a client with an explicit origin.
     pub fn with_origin(connection: T, origin: Uri) -> Client<T> {
         Client(Grpc::with_origin(connection, origin))
     }
 
-    /// Takes answers of up to so many bytes; without it, 4 MiB.
+    /// Sets the maximum response size. The default is 4 MiB.
     #[must_use]
     pub fn max_decoding_message_size(self, bytes: usize) -> Client<T> {
         Client(self.0.max_decoding_message_size(bytes))
@@ -54,7 +54,7 @@ impl<T: GrpcTransport> Client<T> {
         Client(self.0.send_compressed(encoding))
     }
 
-    /// One request, one answer.
+    /// Makes a unary call.
     pub async fn unary<I: Message, O: Message>(
         &mut self,
         path: &'static str,
@@ -64,7 +64,7 @@ impl<T: GrpcTransport> Client<T> {
         typed(self.unary_bytes(path, request).await?)
     }
 
-    /// One request, many answers.
+    /// Makes a server-streaming call.
     pub async fn many_answers<I: Message, O: Message>(
         &mut self,
         path: &'static str,
@@ -74,7 +74,7 @@ impl<T: GrpcTransport> Client<T> {
         Ok(self.many_bytes(path, request).await?.map(Streaming::new))
     }
 
-    /// Requests and answers come as streams.
+    /// Makes a bidirectional streaming call.
     pub async fn streams<I: Message, O: Message>(
         &mut self,
         path: &'static str,

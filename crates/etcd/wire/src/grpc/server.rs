@@ -1,4 +1,4 @@
-//! The server's side of a call.
+//! The server side of gRPC calls.
 
 use super::{Message, OutgoingMessage, Streaming, outgoing, read};
 use crate::pb::NOT_BUILT;
@@ -12,11 +12,11 @@ use tonic::{Request, Response, Status};
 /// A service's result for a call.
 pub type HandlerResult<T> = Result<Response<T>, Status>;
 
-/// A method of a service, for one call.
+/// The handler for one call of a service method.
 pub enum CallHandler {
-    /// One request, one answer.
+    /// A unary call.
     Unary(UnaryHandler),
-    /// Any other.
+    /// A streaming call of any kind.
     Streams(StreamingHandler),
 }
 
@@ -30,7 +30,7 @@ type BoxedStreamingHandler =
     Box<dyn FnOnce(Request<BoxStream<Bytes>>) -> BoxFuture<Response<BoxStream<OutgoingMessage>>, Status> + Send>;
 
 impl CallHandler {
-    /// One request, one answer.
+    /// Wraps a unary method.
     pub fn unary<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
     where
         F: Future<Output = HandlerResult<O>> + Send + 'static,
@@ -41,7 +41,7 @@ impl CallHandler {
         }))
     }
 
-    /// One request, many answers.
+    /// Wraps a server-streaming method.
     pub fn many_answers<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
     where
         F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
@@ -49,7 +49,7 @@ impl CallHandler {
         CallHandler::of(Box::new(|requests| Box::pin(async { Ok(method(typed(first(requests).await?)?).await?.map(erased)) })))
     }
 
-    /// Requests and answers come as streams.
+    /// Wraps a bidirectional streaming method.
     pub fn streams<I: Message, O: Message, F>(method: impl FnOnce(Request<Streaming<I>>) -> F + Send + 'static) -> CallHandler
     where
         F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
@@ -70,19 +70,19 @@ impl CallHandler {
     }
 }
 
-/// What a method that is not built answers.
+/// The default response of an unimplemented method.
 pub fn not_built<T: Send>() -> impl Future<Output = HandlerResult<T>> + Send {
     ready(Err(Status::unimplemented(NOT_BUILT)))
 }
 
-/// The only request, as soon as it is there: a client need not have closed its side, as in Go.
+/// Returns the first request message. Like Go, does not wait for the client to half-close.
 async fn first(requests: Request<BoxStream<Bytes>>) -> Result<Request<Bytes>, Status> {
     let (metadata, extensions, mut messages) = requests.into_parts();
     let message = messages.next().await.transpose()?.ok_or_else(|| Status::internal("Missing request message."))?;
     Ok(Request::from_parts(metadata, extensions, message))
 }
 
-/// A request with its message read.
+/// Decodes the message of a request.
 pub fn typed<T: Message>(request: Request<Bytes>) -> Result<Request<T>, Status> {
     let (metadata, extensions, bytes) = request.into_parts();
     Ok(Request::from_parts(metadata, extensions, read(bytes)?))

@@ -1,4 +1,4 @@
-//! The `message` stream, and the head of a snapshot's body: messages, each behind its length.
+//! Length-prefixed framing, used by the `message` stream and at the start of a snapshot body.
 //!
 //! ```text
 //! │ length: 8 bytes, big-endian │ raftpb.Message │ length │ raftpb.Message │ …
@@ -11,8 +11,7 @@ use bytes::buf::Limit;
 use bytes::{Buf, BufMut};
 use consensus::{EntrySink, NodeId};
 
-/// The longest message that a receiver takes: what Go etcd takes, too. Nothing is set aside on the word of a length; a buffer
-/// grows with the bytes that arrive.
+/// Maximum message size, the same as in Go etcd. Buffers grow with the bytes received, not with the declared length.
 pub const LIMIT: u64 = 512 << 20;
 
 /// Appends a framed message.
@@ -21,10 +20,10 @@ pub fn encode(envelope: &Envelope, out: &mut impl EntrySink) {
     out.buffer().put_u64(length as u64);
     let begin = out.written();
     message::encode(envelope, out);
-    assert_eq!(out.written() - begin, length, "a message of another length than announced: {envelope:?}");
+    assert_eq!(out.written() - begin, length, "encoded length differs from the length prefix: {envelope:?}");
 }
 
-/// Appends what shows that the connection lives.
+/// Appends a link heartbeat.
 pub fn encode_link_heartbeat(out: &mut impl EntrySink) {
     let fields = link_heartbeat();
     out.buffer().put_u64(fields.size() as u64);
@@ -44,12 +43,13 @@ impl MessageStreamDecoder {
         MessageStreamDecoder { remote, reassembly: Reassembly::default() }
     }
 
-    /// Room for the next bytes of the stream, if a frame has begun. The caller may read them straight into it, and then calls `decode`.
+    /// Returns spare capacity in the partial frame, if there is one. The caller may read directly into it and then call `decode`.
     pub fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         self.reassembly.room_in_frame()
     }
 
-    /// Takes the next message off `arrived`. `None`: all was taken, and more has to come. After an error the connection is to be closed.
+    /// Decodes the next message from `input`. Returns `None` if `input` is exhausted first. After an error, the connection must
+    /// be closed.
     pub fn decode(&mut self, arrived: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
         self.reassembly.frame(arrived, "message")?.map(|frame| message::decode_frame(self.remote, &frame)).transpose()
     }

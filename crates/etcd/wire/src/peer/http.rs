@@ -1,21 +1,21 @@
-//! The HTTP layer of peer messages: paths, headers, and the texts of refusals.
+//! The HTTP layer of the peer protocol: paths, headers and rejection bodies.
 //!
-//! Members dial each other both ways, and each only *reads* from the streams that it dialled: it writes into those that the other
-//! opened. Go etcd reads meaning from some refusals. 410 on a stream and 403 on a POST mean "permanently removed", whereupon the Go
-//! server **stops itself**; a peer that is only unknown gets 404.
+//! Members dial each other in both directions. Each *reads* from the streams that it dialed and writes to those that the peer
+//! opened. Go etcd acts on some rejections: 410 on a stream and 403 on a POST mean "permanently removed" and make the Go server
+//! **shut down**. A peer that is merely unknown gets 404.
 
 use crate::version::{MIN_CLUSTER, SERVER, Version};
 use consensus::NodeId;
 
-/// POST of one message, bare.
+/// POST: one unframed message.
 pub const RAFT: &str = "/raft";
-/// POST of a snapshot: a framed message, then the snapshot's own bytes to the end of the body.
+/// POST: a framed message, followed by the snapshot data up to the end of the body.
 pub const SNAPSHOT: &str = "/raft/snapshot";
-/// Answered with [`crate::json::PeerProbeResponse`] and a newline.
+/// Returns [`crate::json::PeerProbeResponse`] and a newline.
 pub const PROBING: &str = "/raft/probing";
-/// GET: a JSON list of [`crate::json::Member`], by id, and a newline.
+/// GET: a JSON array of [`crate::json::Member`], sorted by id, and a newline.
 pub const MEMBERS: &str = "/members";
-/// POST, with a member's id in decimal: makes a voter of a learner. To the leader.
+/// POST to the leader, with a decimal member id appended: promotes a learner.
 pub const PROMOTE: &str = "/members/promote/";
 /// GET: `true` or `false`.
 pub const DOWNGRADE_ENABLED: &str = "/downgrade/enabled";
@@ -26,20 +26,20 @@ pub const VERSION: &str = "/version";
 pub const LEASES: &str = "/leases";
 /// POST of a LeaseInternalRequest, to the leader.
 pub const LEASES_INTERNAL: &str = "/leases/internal";
-/// GET with a body of [`crate::json::HashKvQuestion`]: [`crate::json::HashKvAnswer`].
+/// GET with a [`crate::json::PeerHashKvRequest`] body. Returns [`crate::json::PeerHashKvResponse`].
 pub const HASH_KV: &str = "/members/hashkv";
 
-/// Who sends the request, in hex.
+/// The sender's member id, in hex.
 pub const SERVER_FROM: &str = "x-server-from";
-/// The sender's version. A Go server that finds nonsense here dies, and of its absence it concludes 2.0.0.
+/// The sender's version. A Go server crashes on an invalid value, and assumes 2.0.0 if it is absent.
 pub const SERVER_VERSION: &str = "x-server-version";
-/// The oldest version that the sender works with.
+/// The oldest version that the sender is compatible with.
 pub const MIN_CLUSTER_VERSION: &str = "x-min-cluster-version";
-/// The cluster's id, in hex; in requests and in answers.
+/// The cluster id in hex, in both requests and responses.
 pub const CLUSTER_ID: &str = "x-etcd-cluster-id";
-/// Where the sender can be reached, comma-joined: how a member that lags learns of one that it does not know.
+/// The sender's comma-separated peer URLs, which let a lagging member reach a peer that it does not know yet.
 pub const PEER_URLS: &str = "x-peerurls";
-/// On streams: whom the sender believes to have reached, in hex.
+/// On streams: the intended recipient's member id, in hex.
 pub const RAFT_TO: &str = "x-raft-to";
 
 /// Quorate extension: the data directory ids that the sender knows.
@@ -55,10 +55,10 @@ pub const STARTING: &str = "this member is starting\n";
 pub const PROTOBUF: &str = "application/protobuf";
 /// The content type of a snapshot.
 pub const OCTET_STREAM: &str = "application/octet-stream";
-/// The status after a POST was taken: no content. Anything else counts as a failure.
+/// The status of an accepted POST. Any other status is a failure.
 pub const TAKEN: u16 = 204;
 
-/// Where the leader is asked to make a voter of a learner.
+/// Returns the path for promoting learner `id`.
 pub fn promote_path(id: u64) -> String {
     format!("{PROMOTE}{id}")
 }
@@ -73,10 +73,10 @@ pub enum StreamType {
 }
 
 impl StreamType {
-    /// Both.
+    /// Both stream types.
     pub const ALL: [StreamType; 2] = [StreamType::MsgApp, StreamType::Message];
 
-    /// What `from` asks for with GET, to read from it what the other side says.
+    /// Returns the path that member `from` GETs to read this stream from a peer.
     pub fn path(self, from: NodeId) -> String {
         format!("{}/{from}", self.prefix())
     }
@@ -88,7 +88,7 @@ impl StreamType {
         }
     }
 
-    /// Which stream is asked for, and by whom.
+    /// Parses a path into the stream type and the requesting member.
     pub fn parse(path: &str) -> Result<(StreamType, NodeId), Refusal> {
         let (prefix, from) = path.rsplit_once('/').ok_or(Refusal::InvalidPath)?;
         let stream = StreamType::ALL.into_iter().find(|stream| stream.prefix() == prefix).ok_or(Refusal::InvalidPath)?;
@@ -96,37 +96,37 @@ impl StreamType {
     }
 }
 
-/// The id that hexadecimal digits spell.
+/// Parses a hexadecimal member id.
 pub fn parse_id(hex: &str) -> Option<NodeId> {
-    // Rust would take a plus sign.
+    // `from_str_radix` would accept a plus sign.
     let digits = hex.bytes().all(|byte| byte.is_ascii_hexdigit());
     if digits { u64::from_str_radix(hex, 16).ok().map(NodeId) } else { None }
 }
 
-/// The reason why a peer's request is refused.
+/// The reason for rejecting a peer's request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// One is too old for the other.
+    /// The two members' versions are incompatible.
     IncompatibleVersion,
     /// The sender belongs to another cluster.
     ClusterIdMismatch,
     /// No such stream.
     InvalidPath,
-    /// The sender's id is no number.
+    /// The sender's id is invalid.
     InvalidFrom,
-    /// The sender was removed from the cluster: for a Go server the order to stop.
+    /// The sender was removed from the cluster. A Go server shuts down on this response.
     Removed,
     /// The sender is not known (yet).
     SenderNotFound,
     /// The sender addressed the request to another member.
     ToMismatch,
-    /// The body broke off.
+    /// The body could not be read.
     Unreadable,
-    /// The body is no message.
+    /// The body is not a valid message.
     Undecodable,
-    /// The message was not for us, or could not be taken.
+    /// The message was misaddressed or could not be processed.
     NotProcessed,
-    /// The wrong method; the answer names the right one in `Allow`.
+    /// Wrong HTTP method. The `Allow` header lists the correct one.
     MethodNotAllowed,
 }
 
@@ -143,7 +143,7 @@ impl Refusal {
         }
     }
 
-    /// The body, whose newline belongs to it. Go compares the first two word for word.
+    /// The response body, including the newline. Go matches the first two verbatim.
     pub fn body(self) -> &'static str {
         match self {
             Refusal::IncompatibleVersion => "incompatible version\n",
@@ -160,7 +160,7 @@ impl Refusal {
         }
     }
 
-    /// What another server's refusal means; `None` for statuses that say nothing in particular.
+    /// Parses a peer's error response. Returns `None` if it is not a known rejection.
     pub fn read(status: u16, body: &str) -> Option<Refusal> {
         let all = [
             Refusal::IncompatibleVersion,
@@ -181,7 +181,7 @@ impl Refusal {
     }
 }
 
-/// Whether a request with these headers comes from a member of this cluster that we can talk to.
+/// Checks that the headers identify a compatible member of this cluster.
 pub fn check(
     server_version: Option<&str>,
     min_cluster_version: Option<&str>,
@@ -191,15 +191,15 @@ pub fn check(
     if !compatible(server_version, min_cluster_version) {
         return Err(Refusal::IncompatibleVersion);
     }
-    // Compared as text, as Go does: an id with leading zeros is another.
+    // Compare as text, like Go: an id with leading zeros does not match.
     if cluster_id != Some(format!("{ours:x}").as_str()) {
         return Err(Refusal::ClusterIdMismatch);
     }
     Ok(())
 }
 
-/// Whether neither side is too old for the other, up to the minor version. A version that is not said is 2.0.0, one that is none
-/// is incompatible.
+/// Whether each side meets the other's minimum version, ignoring the patch level. A missing version means 2.0.0, and an invalid
+/// one is incompatible.
 fn compatible(server: Option<&str>, min_cluster: Option<&str>) -> bool {
     let release = |text: Option<&str>| Version::parse(text.unwrap_or("2.0.0")).map(Version::release);
     match (release(server), release(min_cluster), release(Some(SERVER)), release(Some(MIN_CLUSTER))) {
@@ -232,11 +232,11 @@ mod tests {
     #[test]
     fn neither_side_may_be_too_old() {
         assert!(compatible(Some("3.5.16"), Some("3.0.0")));
-        assert!(compatible(Some("3.7.1"), Some("3.0.0")), "newer, but content with us");
-        assert!(compatible(Some("3.7.1"), Some("3.5.99")), "patches do not count");
-        assert!(!compatible(Some("2.3.8"), Some("2.1.0")), "older than we take");
-        assert!(!compatible(Some("4.0.0"), Some("3.6.0")), "it takes nothing as old as us");
-        assert!(!compatible(None, None), "not said is 2.0.0");
+        assert!(compatible(Some("3.7.1"), Some("3.0.0")), "a newer peer that accepts our version");
+        assert!(compatible(Some("3.7.1"), Some("3.5.99")), "the patch level is ignored");
+        assert!(!compatible(Some("2.3.8"), Some("2.1.0")), "the peer is below our minimum");
+        assert!(!compatible(Some("4.0.0"), Some("3.6.0")), "we are below the peer's minimum");
+        assert!(!compatible(None, None), "a missing version means 2.0.0");
         assert!(!compatible(Some("nonsense"), Some("3.0.0")));
     }
 

@@ -3,13 +3,13 @@
 //! | # | etcd's name | [`Body`] | fields beyond type, to, from, term |
 //! |---|---|---|---|
 //! | 2 | Prop | `Propose` | entries without position; term 0 |
-//! | 3 | App | `Append` | index and logTerm of what is before, entries, commit |
-//! | 4 | AppResp | `Appended`, `Refused` | index; reject, rejectHint and logTerm: where the logs may agree |
+//! | 3 | App | `Append` | index and logTerm of the previous entry, entries, commit |
+//! | 4 | AppResp | `Appended`, `Refused` | index; reject, rejectHint and logTerm: the last possible match |
 //! | 5, 17 | Vote, PreVote | `RequestVote`, `RequestPreVote` | index and logTerm of the last entry; context |
 //! | 6, 18 | VoteResp, PreVoteResp | `Vote`, `PreVote` | reject |
 //! | 7 | Snap | `InstallSnapshot` | snapshot |
 //! | 8, 9 | Heartbeat, HeartbeatResp | `Heartbeat`, `HeartbeatAck` | commit; context |
-//! | 13 | TransferLeader | `TransferLeadership` | `from` is whom leadership shall go to |
+//! | 13 | TransferLeader | `TransferLeadership` | `from` is the transferee |
 //! | 14 | TimeoutNow | `TimeoutNow` | – |
 //! | 15, 16 | ReadIndex, ReadIndexResp | `ReadIndex`, `ReadIndexReady` | the data of the only entry; index |
 
@@ -23,39 +23,39 @@ use prost::Message as _;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use raft::{Body, Message};
 
-/// What the context of a vote request says when the leader itself told the sender to stand.
+/// The context of a vote request triggered by a leadership transfer.
 const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
 
-/// The most entries in a message. etcd sends at most a mebibyte of them, an entry having at least six bytes. (In memory each takes a
-/// hundred.)
+/// Maximum number of entries per message. etcd sends at most 1 MiB of entries, each at least 6 bytes. In memory, each takes about
+/// 100 bytes.
 pub(super) const ENTRIES_MAX: u64 = 1 << 18;
 
 /// A message between two members.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Envelope {
-    /// Who says it. Not always whose connection it came over: a follower passes on what was meant for the leader.
+    /// The original sender. It can differ from the connection's peer, because followers forward messages to the leader.
     pub from: NodeId,
-    /// To whom.
+    /// The recipient.
     pub to: NodeId,
-    /// What.
+    /// The Raft message.
     pub message: Message,
 }
 
 /// A message received over a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReceivedMessage {
-    /// Nothing: the peer shows that the connection lives.
+    /// A keep-alive for the connection.
     LinkHeartbeat,
-    /// Something for the protocol.
+    /// A Raft message.
     Message(Envelope),
-    /// A message of a type that members have no business sending: local ones, and those of a version to come.
+    /// A message type that peers should not send: a local-only type, or one from a future version.
     Ignored {
         /// raftpb.MessageType.
         kind: u32,
     },
 }
 
-/// How many bytes [`encode`] appends.
+/// Returns the number of bytes that [`encode`] appends.
 pub fn encoded_len(envelope: &Envelope) -> usize {
     fields(envelope).size()
 }
@@ -65,7 +65,7 @@ pub fn encode(envelope: &Envelope, out: &mut impl EntrySink) {
     fields(envelope).write(out);
 }
 
-/// The message that stands for nothing but a living connection: a heartbeat from nobody to nobody.
+/// The connection keep-alive: a heartbeat with `from` and `to` set to 0.
 pub(super) fn link_heartbeat() -> BorrowedMessage<'static> {
     BorrowedMessage { kind: kind::HEARTBEAT, ..BorrowedMessage::default() }
 }
@@ -119,7 +119,7 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
             entries: EntriesFieldContents::Context(context),
             ..plain
         },
-        // The field that names the sender in every other message names the transferee in this one.
+        // In this message type, `from` is the transferee rather than the sender.
         Body::TransferLeadership { to: transferee } => {
             BorrowedMessage { kind: kind::TRANSFER_LEADER, from: transferee.0, ..plain }
         }
@@ -127,12 +127,12 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
     }
 }
 
-/// Reads a raftpb.Message as 3.5, 3.6 or 3.7 write it. `remote` is whose connection it came over.
+/// Decodes a raftpb.Message from etcd 3.5, 3.6 or 3.7. `remote` is the connection's peer.
 pub fn decode(remote: NodeId, data: &[u8]) -> Result<ReceivedMessage, Malformed> {
     received(remote, parse(data)?)
 }
 
-/// The same for a frame of a [stream](super::reassembly).
+/// Like [`decode`], for a frame of a [stream](super::reassembly).
 pub(super) fn decode_frame(remote: NodeId, frame: &Frame) -> Result<ReceivedMessage, Malformed> {
     let mut message = parse(frame.bytes.clone())?;
     message.entries.iter_mut().for_each(|entry| frame.detach(&mut entry.data));
@@ -159,15 +159,15 @@ fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Mal
     })
 }
 
-/// An entry can be two bytes on the wire but is many times that in memory, so they are counted before they are taken. (What does
-/// not parse here, the decoder will say better.)
+/// Limits the entry count before decoding, because an entry can be two bytes on the wire but far larger in memory. Parse errors
+/// are left for the decoder to report.
 fn count_entries(mut data: &[u8]) -> Result<(), Malformed> {
     const ENTRIES: u32 = 7;
     let mut count = 0;
     while let Ok((field, wire_type)) = decode_key(&mut data) {
         count += u64::from(field == ENTRIES);
         if count > ENTRIES_MAX {
-            return Err(Malformed::TooLong { what: "a message's entries", unit: "entries", length: count, limit: ENTRIES_MAX });
+            return Err(Malformed::TooLong { what: "message", unit: "entries", length: count, limit: ENTRIES_MAX });
         }
         if skip_field(wire_type, field, &mut data, DecodeContext::default()).is_err() {
             break;
@@ -176,7 +176,7 @@ fn count_entries(mut data: &[u8]) -> Result<(), Malformed> {
     Ok(())
 }
 
-/// What a message says; `None` if it is of a type that we do not take.
+/// Converts the message body. Returns `None` for an ignored type.
 fn body(message: pb::Message) -> Result<Option<Body>, Malformed> {
     let last = Position::new(message.log_term(), message.index());
     let granted = !message.reject();
@@ -215,7 +215,8 @@ fn append(message: pb::Message, previous: Position) -> Result<Body, Malformed> {
     Ok(Body::Append { previous, entries, commit })
 }
 
-/// The entry, if it may follow `before` in the log of a leader of `term`: indexes grow by one, terms never fall (Raft §5.3).
+/// Converts an entry, checking that it can follow `preceding` in the log of a leader of `term`: indexes are consecutive and terms
+/// never decrease (Raft §5.3).
 pub(super) fn follow(before: Position, term: u64, entry: pb::Entry) -> Result<Entry, Malformed> {
     let position = Position::new(entry.term(), entry.index());
     if before.index.checked_add(1) != Some(position.index) || position.epoch < before.epoch {
@@ -252,11 +253,11 @@ fn only_entry(mut message: pb::Message) -> Result<Bytes, Malformed> {
     let kind = message.r#type();
     match message.entries.pop() {
         Some(entry) if message.entries.is_empty() => Ok(own_context(entry.data.as_deref())),
-        _ => Err(Malformed::Lacks { kind, what: "the one entry that names the read" }),
+        _ => Err(Malformed::Lacks { kind, what: "exactly one entry for the read context" }),
     }
 }
 
-/// A context is a few bytes, and must not keep the memory that it came in.
+/// Copies the context, so that its few bytes do not keep the receive buffer alive.
 fn own_context(context: Option<&[u8]>) -> Bytes {
     context.map_or(Bytes::new(), Bytes::copy_from_slice)
 }

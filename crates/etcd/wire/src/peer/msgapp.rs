@@ -1,13 +1,13 @@
-//! The `msgapp` stream (etcd calls it msgappv2). It carries appends, most of them in a short form with only the new data.
+//! The `msgapp` stream (msgappv2 in etcd). It carries appends, mostly in a compact form with only the new data.
 //!
 //! ```text
-//! 0                                                            the connection lives
-//! 1 │ count │ size │ raftpb.Entry │ size │ … │ commit          entries that follow the last, from a leader of the same term
-//! 2 │ size │ raftpb.Message                                    any append; the short frames after it are relative to it
+//! 0                                                            link heartbeat
+//! 1 │ count │ size │ raftpb.Entry │ size │ … │ commit          entries that continue the last append, in the same term
+//! 2 │ size │ raftpb.Message                                    any append; later compact frames are relative to it
 //! ```
 //!
-//! Numbers are 8 bytes, big-endian. Both ends remember a position, (0, 0) on a new connection: the term of the last full message,
-//! and the index of the last entry sent. The first append on a connection is therefore a full one.
+//! Integers are 8 bytes, big-endian. Both ends track the term of the last full message and the index of the last entry sent,
+//! starting at (0, 0). The first append on a connection is therefore a full message.
 
 use super::frame::LIMIT;
 use super::message::{self, ENTRIES_MAX, Envelope, ReceivedMessage, follow};
@@ -25,7 +25,7 @@ const LINK_HEARTBEAT: u8 = 0;
 const ENTRIES: u8 = 1;
 const MESSAGE: u8 = 2;
 
-/// Whether a message goes over this stream, as long as it stands. All others go over [`super::frame`]'s.
+/// Whether `message` uses this stream while it is connected. All other messages use [`super::frame`].
 pub fn carries(message: &Message) -> bool {
     matches!(message.body, Body::Append { .. })
 }
@@ -37,7 +37,7 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// For a new connection.
+    /// Creates an encoder for a new connection.
     pub fn new() -> Encoder {
         Encoder::default()
     }
@@ -48,7 +48,7 @@ impl Encoder {
             panic!("not an append: {envelope:?}");
         };
         let term = envelope.message.term;
-        // The receiver knows no other term than the last full message's, for the message and for the entry before it alike.
+        // The receiver uses the last full message's term for both the message and the previous entry.
         if self.told == *previous && previous.epoch == term {
             encode_entries(entries, *commit, out);
             self.told.index += entries.len() as u64;
@@ -59,7 +59,7 @@ impl Encoder {
         }
     }
 
-    /// Appends what shows that the connection lives.
+    /// Appends a link heartbeat.
     pub fn encode_link_heartbeat(out: &mut impl EntrySink) {
         out.buffer().put_u8(LINK_HEARTBEAT);
     }
@@ -76,7 +76,7 @@ fn encode_entries(entries: &[Entry], commit: u64, out: &mut impl EntrySink) {
     out.buffer().put_u64(commit);
 }
 
-/// The reading end of one connection: takes bytes as they arrive and gives messages.
+/// The reading end of one connection. It decodes messages incrementally.
 #[derive(Debug)]
 pub struct Decoder {
     local: NodeId,
@@ -86,7 +86,7 @@ pub struct Decoder {
     reassembly: Reassembly,
 }
 
-/// What a decoder reads next.
+/// The element that the decoder expects next.
 #[derive(Debug)]
 enum Stage {
     FrameType,
@@ -106,17 +106,18 @@ struct PartialFrame {
 }
 
 impl Decoder {
-    /// For a new connection from `local` to `remote`.
+    /// Creates a decoder for a new connection from `local` to `remote`.
     pub fn new(local: NodeId, remote: NodeId) -> Decoder {
         Decoder { local, remote, told: Position::ZERO, stage: Stage::FrameType, reassembly: Reassembly::default() }
     }
 
-    /// Room for the next bytes of the stream, if a frame has begun. The caller may read them straight into it, and then calls `decode`.
+    /// Returns spare capacity in the partial frame, if there is one. The caller may read directly into it and then call `decode`.
     pub fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         self.reassembly.room_in_frame()
     }
 
-    /// Takes the next message off `arrived`. `None`: all was taken, and more has to come. After an error the connection is to be closed.
+    /// Decodes the next message from `input`. Returns `None` if `input` is exhausted first. After an error, the connection must
+    /// be closed.
     pub fn decode(&mut self, arrived: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
         loop {
             self.stage = match &mut self.stage {
@@ -165,13 +166,13 @@ impl Decoder {
 impl PartialFrame {
     fn new(previous: Position, count: u64) -> Result<PartialFrame, Malformed> {
         if count > ENTRIES_MAX {
-            return Err(Malformed::TooLong { what: "an append's entries", unit: "entries", length: count, limit: ENTRIES_MAX });
+            return Err(Malformed::TooLong { what: "append", unit: "entries", length: count, limit: ENTRIES_MAX });
         }
-        // The count is only believed as entries arrive.
+        // The count is untrusted, so do not preallocate.
         Ok(PartialFrame { previous, last: previous, missing: count, bytes: 0, entries: Vec::new() })
     }
 
-    /// Reads on. Returns the append once it is whole.
+    /// Consumes more input, and returns the append once it is complete.
     fn read(&mut self, reassembly: &mut Reassembly, arrived: &mut impl Buf) -> Result<Option<Body>, Malformed> {
         while self.missing > 0 {
             let Some(frame) = reassembly.frame(arrived, "entry")? else { return Ok(None) };
@@ -180,7 +181,7 @@ impl PartialFrame {
                 pb::Entry::decode(frame.bytes.clone()).map_err(|source| Malformed::Protobuf { what: "raftpb.Entry", source })?;
             frame.detach(&mut entry.data);
             if self.bytes > LIMIT {
-                return Err(Malformed::TooLong { what: "an append", unit: "bytes", length: self.bytes, limit: LIMIT });
+                return Err(Malformed::TooLong { what: "append", unit: "bytes", length: self.bytes, limit: LIMIT });
             }
             let entry = follow(self.last, self.previous.epoch, entry)?;
             self.last = entry.position;

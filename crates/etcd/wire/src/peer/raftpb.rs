@@ -1,13 +1,13 @@
-//! raftpb as etcd 3.5 writes it.
+//! Encodes raftpb exactly as etcd 3.5 does.
 //!
-//! Fields ascend. Every number is written, even zero; `data` and `context` only if there are any; every message holds a
-//! snapshot, if only an empty one. Generated encoders leave zeros out, so this one is by hand. It knows its sizes first and then
-//! writes straight through: no message is built in between.
+//! Fields are in ascending order. Integers are written even if zero, `data` and `context` only if non-empty, and every message
+//! has a snapshot, possibly empty. Generated encoders omit zeros, hence this custom one. It computes sizes first and then writes
+//! directly, without an intermediate message.
 
 use bytes::{BufMut, Bytes};
 use consensus::{Configuration, Entry, EntryKind, EntrySink, Position, Snapshot};
 
-/// raftpb.MessageType, as far as members send such messages to each other.
+/// The values of raftpb.MessageType that are sent between members.
 pub(super) mod kind {
     pub(in super::super) const PROP: u32 = 2;
     pub(in super::super) const APP: u32 = 3;
@@ -25,7 +25,7 @@ pub(super) mod kind {
     pub(in super::super) const PRE_VOTE_RESP: u32 = 18;
 }
 
-/// raftpb.Message, its parts borrowed.
+/// A raftpb.Message with borrowed fields.
 #[derive(Default)]
 pub(super) struct BorrowedMessage<'a> {
     pub(super) kind: u32,
@@ -48,9 +48,9 @@ pub(super) struct BorrowedMessage<'a> {
 pub(super) enum EntriesFieldContents<'a> {
     #[default]
     None,
-    /// Entries of the log.
+    /// Log entries.
     Log(&'a [Entry]),
-    /// Entries that have no place in the log yet.
+    /// Entries without a log position yet.
     Proposals(&'a [(EntryKind, Bytes)]),
     /// The context of a ReadIndex.
     Context(&'a Bytes),
@@ -70,7 +70,7 @@ impl EntriesFieldContents<'_> {
 }
 
 impl BorrowedMessage<'_> {
-    /// How many bytes `write` writes.
+    /// Returns the encoded size in bytes.
     pub(super) fn size(&self) -> usize {
         let mut size = 10 // tags
             + numbers([u64::from(self.kind), self.to, self.from, self.term, self.log_term, self.index])
@@ -109,7 +109,7 @@ impl BorrowedMessage<'_> {
     }
 }
 
-/// How many bytes raftpb.Entry has.
+/// Returns the encoded size of a raftpb.Entry.
 pub(super) fn entry_size(kind: EntryKind, position: Position, data: &[u8]) -> usize {
     let numbers = 3 + numbers([number_of(kind), position.epoch, position.index]);
     numbers + if data.is_empty() { 0 } else { 1 + prefixed(data.len()) }
@@ -139,7 +139,7 @@ fn snapshot_size(snapshot: Option<&Snapshot>) -> usize {
     1 + prefixed(metadata_size(snapshot))
 }
 
-// raftpb.Snapshot without data, which is etcd's v2 store and which we have none of.
+// Omits `data`, which holds etcd's v2 store. Quorate has none.
 fn write_snapshot(snapshot: Option<&Snapshot>, out: &mut impl BufMut) {
     open(2, metadata_size(snapshot), out);
     let position = position_of(snapshot);
@@ -177,23 +177,23 @@ fn learners(configuration: &Configuration) -> impl Iterator<Item = u64> {
     configuration.learners.iter().map(|id| id.0)
 }
 
-/// How many bytes these numbers have, their tags apart.
+/// Returns the total size of the varints, excluding tags.
 fn numbers<const N: usize>(values: [u64; N]) -> usize {
     values.into_iter().map(varint_size).sum()
 }
 
-/// How many bytes a length and what it announces have together, the tag apart.
+/// Returns the size of a length-delimited field, excluding its tag.
 fn prefixed(length: usize) -> usize {
     varint_size(length as u64) + length
 }
 
-/// A number under its tag. All our tags fit one byte.
+/// Writes a varint field. All tags used here fit in one byte.
 pub(crate) fn field(tag: u8, value: u64, out: &mut impl BufMut) {
     out.put_u8(tag << 3);
     varint(value, out);
 }
 
-/// The tag and length of a field of bytes, which must follow.
+/// Writes the tag and length of a length-delimited field. The caller writes the payload.
 pub(crate) fn open(tag: u8, length: usize, out: &mut impl BufMut) {
     out.put_u8(tag << 3 | 2);
     varint(length as u64, out);
@@ -203,7 +203,6 @@ fn varint(value: u64, out: &mut impl BufMut) {
     prost::encoding::encode_varint(value, out);
 }
 
-/// How many bytes a number has.
 pub(crate) fn varint_size(value: u64) -> usize {
     prost::encoding::encoded_len_varint(value)
 }

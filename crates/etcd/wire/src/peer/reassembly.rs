@@ -1,34 +1,34 @@
-//! Finds numbers and frames in a connection's bytes, however those are cut.
+//! Reassembles integers and frames from an arbitrarily chunked byte stream.
 //!
-//! A frame that arrives whole is decoded where it lies, and its entries refer to that memory. One that arrives in pieces is collected in memory
-//! of its own size. An entry that is nearly all of such a frame keeps this memory; others are copied out.
+//! A frame that arrives in one chunk is decoded in place, and its entries share that buffer. A fragmented frame is collected in a
+//! buffer of its exact size. An entry that fills nearly all of that buffer keeps it, and smaller entries are copied out.
 
 use super::frame::LIMIT;
 use crate::Malformed;
 use bytes::buf::Limit;
 use bytes::{Buf, BufMut, Bytes};
 
-/// A length is not believed: the memory for a frame is at most so many times what has arrived of it.
+/// Maximum ratio of a frame's allocation to the bytes received so far. The declared length is untrusted.
 const GROWTH: usize = 8;
 
-/// A whole frame.
+/// A complete frame.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Frame {
     pub(super) bytes: Bytes,
-    /// It came in pieces, and has memory of its own.
+    /// The frame was reassembled from several chunks into a dedicated buffer.
     is_collected: bool,
 }
 
-/// The beginning of a number or a frame.
+/// A partially received integer or frame.
 #[derive(Debug, Default)]
 pub(super) struct Reassembly {
     begun: Vec<u8>,
-    /// Of the frame that has begun.
+    /// Declared length of the partial frame.
     length: Option<usize>,
 }
 
 impl Reassembly {
-    /// Takes a number off `arrived`: 8 bytes, big-endian. `None`: all was taken, and more has to come.
+    /// Reads a big-endian `u64`. Returns `None` if `input` is exhausted first.
     pub(super) fn number(&mut self, arrived: &mut impl Buf) -> Option<u64> {
         if self.begun.is_empty()
             && let Ok(number) = arrived.try_get_u64()
@@ -38,7 +38,7 @@ impl Reassembly {
         self.take(arrived, size_of::<u64>()).map(|mut frame| frame.bytes.get_u64())
     }
 
-    /// The same for a length and the frame behind it.
+    /// Reads a length-prefixed frame. Returns `None` if `input` is exhausted first.
     pub(super) fn frame(&mut self, arrived: &mut impl Buf, what: &'static str) -> Result<Option<Frame>, Malformed> {
         let length = match self.length {
             Some(length) => length,
@@ -53,7 +53,7 @@ impl Reassembly {
         Ok(frame)
     }
 
-    /// Room behind the beginning of a frame, if one has begun. It never reaches beyond the frame's end.
+    /// Returns spare capacity in the partial frame, if there is one. It never extends past the end of the frame.
     pub(super) fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         let length = self.length?;
         self.reserve(1, length);
@@ -81,7 +81,8 @@ impl Reassembly {
 }
 
 impl Frame {
-    /// Copies a field out of a collected frame, unless it is nearly all of it. Queues and caches count the field's bytes only.
+    /// Copies a field out of a reassembled frame unless it fills nearly all of it, because queues and caches account only for the
+    /// field's length.
     pub(super) fn detach(&self, field: &mut Option<Bytes>) {
         let length = self.bytes.len();
         if let Some(data) = field.as_mut().filter(|data| self.is_collected && data.len() < length - length / 8) {

@@ -1,8 +1,8 @@
-//! From JSON to protobuf, by protobuf's rules for JSON: a field goes by its name or by that in camel case, numbers may be strings, and null is
-//! nothing. Unknown fields are skipped, as in etcd: a client may be newer than this member.
+//! Converts JSON to protobuf by the protobuf JSON mapping: field names may be camelCase, numbers may be strings, and null means
+//! unset. Unknown fields are skipped, as in etcd, because a client may be newer than this member.
 //!
-//! etcd is built with grpc-gateway v1 or v2, and the spellings of both are accepted. An unknown enum name is an error, as in v1: with the
-//! default value, a misspelled comparison would become its opposite.
+//! etcd is built with grpc-gateway v1 or v2, and the spellings of both are accepted. An unknown enum name is an error, as in v1:
+//! with the default value, a misspelled comparison would become its opposite.
 
 use super::DEPTH_MAX;
 use super::schema::{Field, FieldType, MessageType, variants};
@@ -17,14 +17,14 @@ const LENIENT: GeneralPurposeConfig =
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
-/// The message that the first value of `text` stands for. An error says where and what was expected.
+/// Encodes the first JSON value in `text` as protobuf. Errors give the location and the expected value.
 pub fn from_json(kind: &'static MessageType, text: &[u8]) -> Result<Vec<u8>, String> {
     let mut json = serde_json::Deserializer::from_slice(text);
     json.disable_recursion_limit();
     json.deserialize_any(ObjectVisitor { kind, depth: 0 }).map_err(|error| error.to_string())
 }
 
-/// Reads an object, and gives its fields encoded.
+/// Encodes the fields of a JSON object.
 struct ObjectVisitor {
     kind: &'static MessageType,
     depth: usize,
@@ -51,7 +51,7 @@ impl<'de> Visitor<'de> for ObjectVisitor {
             return Err(A::Error::custom("recursion limit exceeded"));
         }
         let fields = &self.kind.fields;
-        // Of a field that is given twice the last counts. Of several members of a oneof, the highest field number wins, as in v1.
+        // The last occurrence of a duplicate field wins. Within a oneof, the highest field number wins, as in v1.
         let mut encoded = vec![Vec::new(); fields.len()];
         while let Some(key) = map.next_key::<String>()? {
             let Some(place) = fields.iter().position(|field| field.name == key || field.json_name == key) else {
@@ -66,7 +66,7 @@ impl<'de> Visitor<'de> for ObjectVisitor {
     }
 }
 
-/// Reads what a field holds, or one item of its list, and gives it encoded; `None` for nothing.
+/// Encodes a field value or one item of a repeated field. Yields `None` for null.
 #[derive(Clone, Copy)]
 struct FieldVisitor {
     field: &'static Field,
@@ -75,7 +75,7 @@ struct FieldVisitor {
 }
 
 impl FieldVisitor {
-    /// What is expected, unless that is a list.
+    /// Returns the expected type, or `None` if a list is expected.
     fn kind(self) -> Option<FieldType> {
         (self.is_item || !self.field.is_repeated).then_some(self.field.kind)
     }
@@ -119,12 +119,12 @@ impl<'de> Visitor<'de> for FieldVisitor {
         let wanted = match self.kind() {
             None => "a list",
             Some(FieldType::Bool) => "true or false",
-            Some(FieldType::Int64) => "a signed integer of 64 bits",
-            Some(FieldType::Uint32) => "an unsigned integer of 32 bits",
-            Some(FieldType::Uint64) => "an unsigned integer of 64 bits",
+            Some(FieldType::Int64) => "a signed 64-bit integer",
+            Some(FieldType::Uint32) => "an unsigned 32-bit integer",
+            Some(FieldType::Uint64) => "an unsigned 64-bit integer",
             Some(FieldType::Text) => "a string",
-            Some(FieldType::Bytes) => "a string in base64",
-            Some(FieldType::Enum(_)) => "a name or its number",
+            Some(FieldType::Bytes) => "a base64 string",
+            Some(FieldType::Enum(_)) => "an enum name or number",
             Some(FieldType::Message(_)) => "an object",
         };
         write!(f, "{wanted} for {}", self.field.name)
@@ -150,7 +150,7 @@ impl<'de> Visitor<'de> for FieldVisitor {
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Self::Value, E> {
-        // JavaScript has the largest integer of a kind rounded up.
+        // JavaScript rounds the maximum 64-bit integers up to the next power of two.
         let number = match (self.kind(), value as i128) {
             (Some(FieldType::Int64), number) if number == 1 << 63 => number - 1,
             (Some(FieldType::Uint64), number) if number == 1 << 64 => number - 1,
@@ -164,7 +164,7 @@ impl<'de> Visitor<'de> for FieldVisitor {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
-        // The text itself may be a password, or very long.
+        // Keep the text out of errors: it may be a password, or very long.
         let given = Unexpected::Other("string");
         match self.kind() {
             Some(FieldType::Text) => Ok(self.bytes(text.as_bytes())),

@@ -5,24 +5,24 @@ use super::wire::{self, Value};
 use crate::pb::DESCRIPTORS;
 use std::sync::LazyLock;
 
-/// A kind of message.
+/// The descriptor of a message type.
 #[derive(Debug)]
 pub struct MessageType {
     name: String,
-    /// By their numbers.
+    /// Sorted by field number.
     pub(super) fields: Vec<Field>,
 }
 
 /// A method of a service.
 #[derive(Clone, Copy, Debug)]
 pub struct MethodDescriptor {
-    /// What it takes.
+    /// The request type.
     pub input: &'static MessageType,
-    /// What it answers with.
+    /// The response type.
     pub output: &'static MessageType,
-    /// Whether it takes a stream of requests.
+    /// Whether the client sends a stream of requests.
     pub takes_many: bool,
-    /// Whether it answers with a stream.
+    /// Whether the server sends a stream of responses.
     pub answers_many: bool,
 }
 
@@ -33,7 +33,7 @@ pub(super) struct Field {
     pub(super) number: u32,
     pub(super) kind: FieldType,
     pub(super) is_repeated: bool,
-    /// The group of which at most one field is set.
+    /// The name of the enclosing oneof.
     pub(super) oneof: Option<&'static str>,
 }
 
@@ -45,7 +45,7 @@ pub(super) enum FieldType {
     Uint64,
     Text,
     Bytes,
-    /// Its place among the schema's.
+    /// An index into the schema's enums.
     Enum(usize),
     Message(usize),
 }
@@ -58,7 +58,7 @@ struct Schema {
     enums: Vec<EnumVariants>,
 }
 
-/// Descriptions by their full names.
+/// Encoded descriptors with their fully qualified names.
 type EncodedDescriptorsByName = Vec<(String, &'static [u8])>;
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
@@ -77,12 +77,12 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
 });
 
 impl MessageType {
-    /// The one with this name, its package's in front: `etcdserverpb.PutRequest`.
+    /// Looks up a message by its fully qualified name, such as `etcdserverpb.PutRequest`.
     pub fn named(name: &str) -> Option<&'static MessageType> {
         SCHEMA.messages.iter().find(|message| message.name == name)
     }
 
-    /// Its name, its package's in front.
+    /// Returns the fully qualified name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -93,7 +93,7 @@ impl MessageType {
 }
 
 impl MethodDescriptor {
-    /// The one with this path: `etcdserverpb.KV/Put`.
+    /// Looks up a method by its path, such as `etcdserverpb.KV/Put`.
     pub fn named(path: &str) -> Option<MethodDescriptor> {
         let (service, name) = path.split_once('/')?;
         let (package, service) = service.rsplit_once('.')?;
@@ -110,7 +110,8 @@ pub(super) fn variants(place: usize) -> &'static EnumVariants {
     &SCHEMA.enums[place]
 }
 
-/// Finds the messages and enums of a file or a message. `at`: the numbers of the fields that hold them there.
+/// Collects the messages and enums declared in a file or message. `field_numbers` identifies the descriptor fields that hold
+/// them.
 fn gather(
     scope: &str,
     within: &'static [u8],
@@ -132,7 +133,7 @@ fn fields(message: &'static [u8], messages: &EncodedDescriptorsByName, enums: &E
     for field in parts(message, 2) {
         let wanted = text(field, 6).trim_start_matches('.');
         let place = |among: &EncodedDescriptorsByName| {
-            among.iter().position(|(name, _)| name == wanted).expect("a type of the .proto files")
+            among.iter().position(|(name, _)| name == wanted).expect("the type is defined in the .proto files")
         };
         let kind = match number(field, 5) {
             Some(3) => FieldType::Int64,
@@ -143,7 +144,7 @@ fn fields(message: &'static [u8], messages: &EncodedDescriptorsByName, enums: &E
             Some(12) => FieldType::Bytes,
             Some(13) => FieldType::Uint32,
             Some(14) => FieldType::Enum(place(enums)),
-            other => unreachable!("no message of etcd has a field of type {other:?}"),
+            other => unreachable!("etcd's messages do not use field type {other:?}"),
         };
         let field = Field {
             name: text(field, 1),

@@ -1,5 +1,5 @@
-//! From protobuf to JSON. Fields have the names of the .proto files and the order of their numbers; bytes are base64. What was not encoded,
-//! because it has its default value, is left out.
+//! Converts protobuf to JSON. Fields use their .proto names, in field number order, and bytes are base64. Fields that were not
+//! encoded because they have the default value are omitted.
 
 use super::schema::{Field, FieldType, MessageType, variants};
 use super::wire::{self, Value};
@@ -12,13 +12,13 @@ use std::fmt::Write;
 /// The JSON dialect: the gateway's or etcdctl's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum JsonForm {
-    /// The gateway's, which is protobuf's own: 64-bit numbers are strings, and enums are names.
+    /// The standard protobuf mapping: 64-bit integers are strings, and enums are names.
     Gateway,
-    /// etcdctl's, which is that of Go's structs: all numbers are numbers, and a oneof is an object of its own.
+    /// The encoding of Go's structs: all integers are JSON numbers, and a oneof is a nested object.
     Etcdctl,
 }
 
-/// A message as an object. `None` if the bytes are no message of this kind.
+/// Converts a message to a JSON object. Returns `None` if it is not a valid encoding of `kind`.
 pub fn to_json(kind: &MessageType, message: &[u8], form: JsonForm) -> Option<String> {
     let mut writer = Writer { text: String::with_capacity(message.len() / 2 * 3 + 2), form };
     writer.object(kind, message)?;
@@ -61,7 +61,7 @@ impl Writer {
         Some(())
     }
 
-    /// One item of a list, or many numbers that were packed together.
+    /// Writes one item of a repeated field, or all items of a packed one.
     fn items(&mut self, field: &Field, value: Value<'_>) -> Option<()> {
         match (field.kind, value) {
             (FieldType::Text | FieldType::Bytes | FieldType::Message(_), _) | (_, Value::Number(_)) => {

@@ -2,14 +2,14 @@
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-/// The value of a field. etcd's messages have no numbers of a fixed width.
+/// The value of a field. etcd's messages have no fixed-width numbers.
 #[derive(Clone, Copy)]
 pub(super) enum Value<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
-/// Takes the next field off `rest`. `None` at the end, or if what is left is no field.
+/// Reads the next field from `rest`. Returns `None` at the end or on invalid input.
 pub(super) fn next<'a>(rest: &mut &'a [u8]) -> Option<(u32, Value<'a>)> {
     let mut bytes = *rest;
     let (number, kind) = decode_key(&mut bytes).ok()?;
@@ -22,7 +22,7 @@ pub(super) fn next<'a>(rest: &mut &'a [u8]) -> Option<(u32, Value<'a>)> {
     Some((number, value))
 }
 
-/// The values of the field with this number.
+/// Returns all values of a field.
 pub(super) fn values(mut message: &[u8], wanted: u32) -> impl Iterator<Item = Value<'_>> {
     std::iter::from_fn(move || next(&mut message)).filter(move |(number, _)| *number == wanted).map(|(_, value)| value)
 }

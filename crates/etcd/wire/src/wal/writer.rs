@@ -1,4 +1,4 @@
-//! Writes a Go member's log, as its encoder.go does.
+//! Writes a Go etcd WAL, following its encoder.go.
 
 use super::{Metadata, RawRecord, Record, SnapshotRecord, kind};
 use crate::pb::raftpb;
@@ -7,22 +7,22 @@ use consensus::{Entry, EntryKind, NodeId, Position};
 use prost::Message;
 use std::io::{self, Write};
 
-/// How many zeros follow the last record. Go etcd writes on there.
+/// Number of zero bytes after the last record, where Go etcd continues writing.
 const ROOM: usize = 4096;
 
-/// The name of the first segment of a log.
+/// File name of the first WAL segment.
 pub const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
 
 /// Writes one segment.
 #[derive(Debug)]
 pub struct WalSegmentWriter<W> {
     out: W,
-    /// Of all data so far.
+    /// The rolling checksum.
     checksum: u32,
 }
 
 impl<W: Write> WalSegmentWriter<W> {
-    /// Begins the first segment of a member's log.
+    /// Starts the first segment of a member's WAL.
     pub fn new(out: W, member: NodeId, cluster: u64) -> io::Result<WalSegmentWriter<W>> {
         let mut writer = WalSegmentWriter { out, checksum: 0 };
         writer.record(kind::CHECKSUM, &[])?;
@@ -57,7 +57,7 @@ impl<W: Write> WalSegmentWriter<W> {
         }
     }
 
-    /// Leaves some room behind the last record, and gives back where all was written.
+    /// Appends the preallocated zeros and returns the underlying writer.
     pub fn finish(mut self) -> io::Result<W> {
         self.out.write_all(&[0; ROOM])?;
         Ok(self.out)
@@ -80,11 +80,11 @@ impl WalSegmentWriter<Vec<u8>> {
     /// Begins the segment that follows one with this checksum.
     pub(super) fn after(checksum: u32) -> WalSegmentWriter<Vec<u8>> {
         let mut writer = WalSegmentWriter { out: Vec::new(), checksum };
-        writer.record(kind::CHECKSUM, &[]).expect("memory");
+        writer.record(kind::CHECKSUM, &[]).expect("writing to a Vec cannot fail");
         writer
     }
 
-    /// What was written so far, and its checksum.
+    /// Returns the bytes written and the rolling checksum.
     pub(super) fn written(self) -> (Vec<u8>, u32) {
         (self.out, self.checksum)
     }
