@@ -1,8 +1,8 @@
-//! Parses ACLs as users type them: `scheme:id:cdrwa`, separated by commas (Java: `AclParser`).
+//! Parses ACLs in command-line syntax: comma-separated `scheme:id:cdrwa` entries (Java: `AclParser`).
 
 use znodes::{Acl, Id, Permissions};
 
-/// In the order in which they are printed.
+/// Permission letters in display order.
 const PERMISSIONS: [(char, Permissions); 5] = [
     ('c', Permissions::CREATE),
     ('d', Permissions::DELETE),
@@ -39,7 +39,7 @@ pub(super) fn letters(permissions: Permissions) -> String {
     PERMISSIONS.iter().filter(|(_, bit)| permissions.any_of(*bit)).map(|(letter, _)| letter).collect()
 }
 
-/// An entry as it is typed.
+/// Formats an ACL entry in command-line syntax.
 pub(super) fn entry(acl: &Acl) -> String {
     format!("{}:{}:{}", acl.id.scheme, acl.id.id, letters(acl.permissions))
 }
@@ -56,12 +56,12 @@ mod tests {
     #[test]
     fn an_access_list_is_read_as_it_is_typed() {
         let text = "digest:super:x=:ra,world:anyone:r";
-        let list = parse(text).expect("it is well formed");
+        let list = parse(text).expect("valid ACL");
         assert_eq!((list[0].id.id.as_str(), list[0].permissions), ("super:x=", Permissions(17)));
         assert_eq!(list[1].permissions, Permissions::READ);
         assert_eq!(list.iter().map(entry).collect::<Vec<_>>(), ["digest:super:x=:ra", "world:anyone:r"]);
-        assert_eq!(parse("world:anyone:rrr").expect("it is well formed")[0].permissions, Permissions::READ);
-        let named = parse("x509:CN=app,O=example:r,ip:10.0.0.0/8:w").expect("it is well formed");
+        assert_eq!(parse("world:anyone:rrr").expect("valid ACL")[0].permissions, Permissions::READ);
+        let named = parse("x509:CN=app,O=example:r,ip:10.0.0.0/8:w").expect("valid ACL");
         assert_eq!(named.iter().map(|acl| acl.id.id.as_str()).collect::<Vec<_>>(), ["CN=app,O=example", "10.0.0.0/8"]);
         for wrong in ["", "world:anyone", "world:anyone:xyz", "world:anyone:r,", "world:anyone:r,ip:1"] {
             assert!(parse(wrong).is_err(), "{wrong}");

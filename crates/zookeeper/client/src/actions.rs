@@ -12,14 +12,14 @@ use znodes::{Acl, CreateMode, ErrorCode, Id, MultiOpResult, OpResponse, Permissi
 use zookeeper_wire::client::ReplyBody;
 use zookeeper_wire::opcode;
 
-/// Where the list of servers stands.
+/// The znode that holds the ensemble configuration.
 pub(super) const CONFIG: &str = "/zookeeper/config";
 
-/// Why a command failed.
+/// A command failure.
 pub(super) enum Failure {
-    /// In a sentence.
+    /// A ready-made error message.
     Told(String),
-    /// By the server or on the way.
+    /// A server or connection error, with the affected path.
     Trouble(ClientError, String),
 }
 
@@ -29,7 +29,7 @@ impl Failure {
             Failure::Told(sentence) => sentence,
             Failure::Trouble(ClientError::Refused(code), path) => format!("{path}: {}", show::error(code)),
             Failure::Trouble(ClientError::Connection(why), path) => {
-                format!("{path}: {why}; whether it was done is not known")
+                format!("{path}: {why}; the operation may or may not have been applied")
             }
         }
     }
@@ -78,7 +78,7 @@ pub(super) async fn perform(connection: &mut Connection, reach: &ConnectionArgs,
         }
         ZkSubcommand::Config(options) => config(connection, reach, options).await,
         ZkSubcommand::Reconfig(options) => reconfig(connection, reach, options).await,
-        ZkSubcommand::Watch { .. } | ZkSubcommand::Copy(_) | ZkSubcommand::Status => unreachable!("they are done apart"),
+        ZkSubcommand::Watch { .. } | ZkSubcommand::Copy(_) | ZkSubcommand::Status => unreachable!("dispatched by the caller"),
     }
 }
 
@@ -132,14 +132,14 @@ async fn acl(connection: &mut Connection, reach: &ConnectionArgs, action: &AclAc
         AclAction::Get { path } => {
             let (acl, stat) = connection.acl(path).await.map_err(at(path))?;
             if access::hides_hashes(&acl) && !reach.json {
-                eprintln!("passwords are shown as x to whoever may not change this list");
+                eprintln!("password hashes are shown as x because you lack ADMIN permission on this node");
             }
             print(&show::acl(path, &acl, &stat, reach.json))
         }
         AclAction::Set { path, acl, recursive, version } => {
             let acl: Vec<Acl> = acl.iter().flat_map(|list| list.0.clone()).collect();
             let paths = if *recursive { connection.tree(path).await.map_err(at(path))? } else { vec![path.clone()] };
-            // The lowest first: afterwards we may not be allowed to see them.
+            // Update children first: the new ACL may deny access to them.
             for path in paths.into_iter().rev() {
                 let op = WriteOp::SetAcl { path: path.clone(), acl: acl.clone(), version: *version };
                 connection.set(op).await.map_err(at(&path))?;
@@ -163,7 +163,7 @@ async fn quotas(connection: &mut Connection, reach: &ConnectionArgs, action: &Qu
         QuotaAction::Set { path, limits } => match quota::set(connection, path, &limits.usage()).await {
             Ok(quota) => {
                 if !reach.json && quota::is_exceeded(&quota) {
-                    eprintln!("there is more below {path} already than the quota allows");
+                    eprintln!("{path} already exceeds the quota");
                 }
                 print(&show::quotas(&[(path.clone(), quota.0, quota.1)], reach.json))
             }
@@ -186,7 +186,7 @@ async fn multi(connection: &mut Connection, reach: &ConnectionArgs, operations: 
     if operations.is_empty() {
         let text = given(None)?;
         let text = std::str::from_utf8(&text);
-        let text = text.map_err(|_| Failure::Told("multi: the operations are no text in UTF-8; nothing was done".to_owned()))?;
+        let text = text.map_err(|_| Failure::Told("multi: input is not valid UTF-8; no operations were applied".to_owned()))?;
         for (at, line) in text.trim_start_matches('\u{feff}').lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             read.push(super::options::operation(line).map_err(|why| Failure::Told(format!("line {}: {why}", at + 1)))?);
         }
@@ -197,13 +197,13 @@ async fn multi(connection: &mut Connection, reach: &ConnectionArgs, operations: 
     let ReplyBody::Answer(OpResponse::Multi(answers)) = reply else {
         return Err(Failure::Told(format!("multi: {}", super::calls::STRANGE)));
     };
-    // Those before the one that failed have the code 0, those after it that of an inconsistency (Java: `DataTree.processTxn`).
+    // Ops before the failed one have code 0, and later ones report a runtime inconsistency (Java: `DataTree.processTxn`).
     let failed = answers.iter().position(|answer| matches!(answer, MultiOpResult::Failed { code } if *code != 0));
     if let Some(index) = failed
         && let MultiOpResult::Failed { code } = answers[index]
     {
         let path = paths.get(index).map_or("", String::as_str);
-        return Err(Failure::Told(format!("operation {} ({path}): {}; nothing was done", index + 1, show::error(code))));
+        return Err(Failure::Told(format!("operation {} ({path}): {}; no operations were applied", index + 1, show::error(code))));
     }
     let created = answers.into_iter().filter_map(|answer| match answer {
         MultiOpResult::Done { answer: OpResponse::Created { path, .. }, .. } => Some(path),
@@ -256,7 +256,7 @@ async fn reconfig(connection: &mut Connection, reach: &ConnectionArgs, options: 
     let request = wanted.request().map_err(Failure::Told)?;
     let (list, stat) = connection.reconfigure(request).await.map_err(|trouble| match trouble {
         ClientError::Refused(code) if code == ErrorCode::Unimplemented.number() => {
-            Failure::Told("this server stands alone, and has no list that could be changed".to_owned())
+            Failure::Told("reconfig is not supported by a standalone server".to_owned())
         }
         trouble => at("reconfig")(trouble),
     })?;
@@ -276,7 +276,7 @@ fn given(data: Option<&str>) -> Result<Bytes, Failure> {
     Ok(Bytes::from(read))
 }
 
-/// An error, in effect, if nobody reads any more.
+/// Writes to stdout. Fails if the reader has closed the pipe.
 pub(super) fn print(text: &str) -> SuccessOrFailure {
-    cli::text::write_stdout(text.as_bytes()).map_err(|error| Failure::Told(format!("cannot print: {error}")))
+    cli::text::write_stdout(text.as_bytes()).map_err(|error| Failure::Told(format!("cannot write to standard output: {error}")))
 }

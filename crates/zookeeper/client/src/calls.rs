@@ -7,7 +7,7 @@ use zookeeper_wire::client::{ReplyBody, RequestBody};
 use zookeeper_wire::opcode;
 
 impl Connection {
-    /// `None`: there is no such node.
+    /// Returns `None` if the node does not exist.
     pub(super) async fn exists(&mut self, path: &str, watch: bool) -> Result<Option<Stat>, ClientError> {
         match self.read(QueryOp::Exists { path: path.to_owned() }, watch).await {
             Err(ClientError::Refused(code)) if code == ErrorCode::NoNode.number() => Ok(None),
@@ -22,7 +22,7 @@ impl Connection {
         }
     }
 
-    /// In the order of their names.
+    /// Returns the children sorted by name.
     pub(super) async fn children(&mut self, path: &str, watch: bool) -> Result<(Vec<String>, Stat), ClientError> {
         match self.read(QueryOp::GetChildren { path: path.to_owned() }, watch).await? {
             ReplyBody::Answer(OpResponse::Children { mut children, stat }) => {
@@ -33,7 +33,7 @@ impl Connection {
         }
     }
 
-    /// The node and all below it, each after its parent.
+    /// Returns the paths of the subtree in pre-order.
     pub(super) async fn tree(&mut self, path: &str) -> Result<Vec<String>, ClientError> {
         let mut paths = Vec::new();
         let mut unseen = vec![path.to_owned()];
@@ -53,12 +53,12 @@ impl Connection {
         }
     }
 
-    /// Sets data or an access list.
+    /// Sets a node's data or ACL.
     pub(super) async fn set(&mut self, op: WriteOp) -> Result<Stat, ClientError> {
         stat(self.write(op).await?)
     }
 
-    /// The path of the new node.
+    /// Returns the path of the created node.
     pub(super) async fn create(&mut self, op: WriteOp) -> Result<String, ClientError> {
         match self.write(op).await? {
             ReplyBody::Answer(OpResponse::Created { path, .. }) => Ok(path),
@@ -82,7 +82,7 @@ impl Connection {
         self.request(opcode::AUTH, request).await.map(|_| ())
     }
 
-    /// The new list of servers.
+    /// Returns the new configuration.
     pub(super) async fn reconfigure(&mut self, change: Reconfig) -> Result<(Bytes, Stat), ClientError> {
         match self.request(opcode::RECONFIG, RequestBody::Reconfig(change)).await? {
             ReplyBody::Answer(OpResponse::Data { data, stat }) => Ok((data.unwrap_or_default(), stat)),
@@ -98,7 +98,7 @@ fn stat(reply: ReplyBody) -> Result<Stat, ClientError> {
     }
 }
 
-pub(super) const STRANGE: &str = "the server answered something else than was asked";
+pub(super) const STRANGE: &str = "unexpected reply type from the server";
 
 fn strange() -> ClientError {
     ClientError::Connection(STRANGE.to_owned())

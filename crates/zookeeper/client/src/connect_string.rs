@@ -1,20 +1,19 @@
-//! Connect strings: `host:port[,host:port…][/path]`, as ZooKeeper's clients take them.
+//! ZooKeeper connect strings: `host:port[,host:port…][/path]`.
 
 use std::fmt;
 
-/// Where a server listens whose port is not named.
 const PORT: &str = "2181";
 
 /// A list of servers and a chroot path.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectString {
     pub(super) servers: Vec<String>,
-    /// Empty, or a path.
+    /// Empty if there is no chroot.
     pub(super) chroot: String,
 }
 
 impl ConnectString {
-    /// What the text says. Without a server it says nothing.
+    /// Parses a connect string, which must list at least one server.
     pub(super) fn parse(text: &str) -> Result<ConnectString, String> {
         let (hosts, chroot) = text.find('/').map_or((text, ""), |at| text.split_at(at));
         let has_port =
@@ -22,23 +21,23 @@ impl ConnectString {
         let server = |host: &str| if has_port(host) { host.to_owned() } else { format!("{host}:{PORT}") };
         let servers: Vec<String> = hosts.split(',').map(str::trim).filter(|host| !host.is_empty()).map(server).collect();
         if servers.is_empty() {
-            return Err(format!("{text} names no server; it should be HOST:PORT, or HOST:PORT/PATH"));
+            return Err(format!("no server in connect string {text}: expected HOST:PORT or HOST:PORT/PATH"));
         }
         let chroot = chroot.trim_end_matches('/').to_owned();
         if chroot.contains("//") {
-            return Err(format!("{chroot} should be a path, such as /a/b"));
+            return Err(format!("invalid chroot {chroot}: expected a path such as /a/b"));
         }
         Ok(ConnectString { servers, chroot })
     }
 
-    /// Whether one of the two trees is in the other, if both are in one ensemble.
+    /// Whether one chroot contains the other. Ignores the servers.
     pub(super) fn overlaps(&self, other: &ConnectString) -> bool {
         let holds =
             |outer: &str, inner: &str| inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         holds(&self.chroot, &other.chroot) || holds(&other.chroot, &self.chroot)
     }
 
-    /// Whether both name a server alike.
+    /// Whether both list an identical server address.
     pub(super) fn shares_server(&self, other: &ConnectString) -> bool {
         self.servers.iter().any(|server| other.servers.contains(server))
     }
@@ -70,7 +69,7 @@ mod tests {
 
     #[test]
     fn a_tree_is_not_copied_into_itself() {
-        let places = |one, other| [one, other].map(|text| ConnectString::parse(text).expect("a place"));
+        let places = |one, other| [one, other].map(|text| ConnectString::parse(text).expect("valid connect string"));
         let overlap = |one, other| places(one, other)[0].overlaps(&places(one, other)[1]);
         assert!(overlap("a:1", "a:1") && overlap("a:1,b:1/x", "b:1/x/y") && overlap("a:1/x/y", "a:1/x"));
         assert!(!overlap("a:1/x", "a:1/xy"));

@@ -9,24 +9,24 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use znodes::{QueryOp, WatchEventKind, WriteOp};
 use zookeeper_wire::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
 
-/// Replies may be as long as a server likes to make them: nodes of many children.
+/// Maximum reply size. Servers impose no limit, and child lists can be very large.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
-/// Room for what is read at once.
+/// Buffer space reserved for each read.
 const READ_BYTES: usize = 64 << 10;
 
 const CLOSED: &str = "the server closed the connection";
-const SILENT: &str = "the server does not answer";
+const SILENT: &str = "the server is not responding";
 
-/// Why a request failed.
+/// A request failure.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClientError {
-    /// The server refused, with an error's number: it was heard.
+    /// The server rejected the request with this error code.
     Refused(i32),
-    /// The connection did not come about or was lost: another server may do better. Whether a request was carried out is not known.
+    /// The connection failed or was lost, so the outcome of the request is unknown. Another server may be available.
     Connection(String),
 }
 
-/// A session, by which a client is known to any server. The default one is still to begin.
+/// Session credentials, valid on any server of the ensemble. The default value requests a new session.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Session {
     pub id: i64,
@@ -36,13 +36,13 @@ pub struct Session {
 /// A notification from a watch.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchNotification {
-    /// The transaction; −1 from servers before 3.9.
+    /// The zxid of the triggering transaction, or −1 from servers before 3.9.
     pub zxid: i64,
     pub event: WatchEventKind,
     pub path: String,
 }
 
-/// A session over one connection. When it is dropped without [`Connection::close`] the session lives on until it expires.
+/// A session over one connection. If dropped without [`Connection::close`], the session remains until it expires.
 pub struct Connection {
     stream: Stream,
     received: BytesMut,
@@ -55,17 +55,17 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Begins a session with the server at `address` ("host:port").
+    /// Opens a new session on the server at `address` ("host:port").
     pub async fn open(address: &str, session_timeout: Duration) -> Result<Connection, ClientError> {
         Connection::greet(address, &ZkTlsArgs::default(), &Session::default(), session_timeout, 0).await
     }
 
-    /// Goes on with a session, perhaps at another server.
+    /// Resumes a session, possibly on a different server.
     pub async fn resume(address: &str, session: &Session, session_timeout: Duration) -> Result<Connection, ClientError> {
         Connection::greet(address, &ZkTlsArgs::default(), session, session_timeout, 0).await
     }
 
-    /// Begins a session, or goes on with one, with a server that has the transaction `seen`. Others close the connection.
+    /// Opens or resumes a session. A server that has not reached `last_zxid` closes the connection.
     pub async fn greet(
         address: &str,
         encryption: &ZkTlsArgs,
@@ -102,37 +102,37 @@ impl Connection {
         })?;
         let response = ConnectResponse::decode(&frame).map_err(|what| ClientError::Connection(format!("{address}: {what}")))?;
         if response.session == 0 {
-            return Err(ClientError::Connection(format!("{address}: the server gave no session")));
+            return Err(ClientError::Connection(format!("{address}: the server did not grant a session")));
         }
         connection.session = Session { id: response.session, password: response.password };
         connection.timeout = Duration::from_millis(u64::try_from(response.timeout).unwrap_or(0));
         Ok(connection)
     }
 
-    /// The session.
+    /// Returns the session credentials.
     pub fn session(&self) -> Session {
         self.session.clone()
     }
 
-    /// Writes, and waits for the answer.
+    /// Sends a write request and waits for the reply.
     pub async fn write(&mut self, op: WriteOp) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::write(self.xid(), op);
         self.ask(call).await
     }
 
-    /// Reads, and waits for the answer.
+    /// Sends a read request and waits for the reply.
     pub async fn read(&mut self, op: QueryOp, watch: bool) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::read(self.xid(), op, watch);
         self.ask(call).await
     }
 
-    /// Asks for something else, and waits for the answer. The operation's number is `op`.
+    /// Sends a request with opcode `op` and waits for the reply.
     pub async fn request(&mut self, op: i32, request: RequestBody) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader { xid: self.xid(), op, request };
         self.ask(call).await
     }
 
-    /// Sends all calls at once, and returns the answer to each, in their order. It gives them their xids.
+    /// Assigns xids, pipelines the requests, and returns the replies in order.
     pub async fn many(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
         let mut unsent = BytesMut::new();
         for call in &mut *calls {
@@ -154,12 +154,12 @@ impl Connection {
         self.seen
     }
 
-    /// The events that have come with answers.
+    /// Drains the watch events received while waiting for replies.
     pub(crate) fn events_at_hand(&mut self) -> impl Iterator<Item = WatchNotification> {
         self.events.drain(..)
     }
 
-    /// The next event of a watch; pings go out as long as it takes. Cancelled while it waits it loses nothing.
+    /// Waits for the next watch event, sending pings meanwhile. The wait is cancel safe.
     pub async fn event(&mut self) -> Result<WatchNotification, ClientError> {
         loop {
             if let Some(event) = self.events.pop_front() {
@@ -183,25 +183,25 @@ impl Connection {
         }
     }
 
-    /// Ends the session.
+    /// Closes the session.
     pub async fn close(mut self) {
-        // If the close request fails, the session expires by itself.
+        // If the close request fails, the session eventually expires.
         let _ = self.write(WriteOp::CloseSession).await;
     }
 
-    /// The stream, and what was read from it and not used.
+    /// Returns the underlying stream and its unconsumed input.
     pub fn raw(&mut self) -> (&mut Stream, &mut BytesMut) {
         (&mut self.stream, &mut self.received)
     }
 
-    /// Sends what was encoded already.
+    /// Sends pre-encoded bytes.
     pub async fn send(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         let lost = |error: std::io::Error| ClientError::Connection(error.to_string());
         self.stream.write_all(bytes).await.map_err(lost)?;
         self.stream.flush().await.map_err(lost)
     }
 
-    /// The next frame, whole. Cancelled while it waits it loses nothing.
+    /// Reads the next complete frame. This method is cancel safe.
     pub async fn frame(&mut self) -> Result<Bytes, ClientError> {
         loop {
             if let Some(frame) = self.frame_at_hand()? {
@@ -211,11 +211,11 @@ impl Connection {
         }
     }
 
-    /// A frame that was received already.
+    /// Returns the next frame if it is fully buffered.
     pub fn frame_at_hand(&mut self) -> Result<Option<Bytes>, ClientError> {
         client::frame(&mut self.received, ANSWER_BYTES_MAX).map_err(|what| {
             let length = what.found.unwrap_or_default();
-            ClientError::Connection(format!("the answer has {length} bytes, and more than {ANSWER_BYTES_MAX} are not read"))
+            ClientError::Connection(format!("reply of {length} bytes exceeds the limit of {ANSWER_BYTES_MAX}"))
         })
     }
 
@@ -236,16 +236,16 @@ impl Connection {
 
     async fn ask(&mut self, call: RequestWithHeader) -> Result<ReplyBody, ClientError> {
         let mut replies = self.many(&mut [call]).await?;
-        replies.pop().expect("one for each call").map_err(ClientError::Refused)
+        replies.pop().expect("one reply per request").map_err(ClientError::Refused)
     }
 
-    /// Sends and receives what can be: a server reads no more while nobody takes its answers.
+    /// Writes and reads concurrently, because the server stops reading while its replies are not consumed.
     async fn exchange(&mut self, unsent: &mut BytesMut) -> Result<(), ClientError> {
         self.received.reserve(READ_BYTES);
         let (mut reader, mut writer) = tokio::io::split(&mut self.stream);
         let write = async {
             if unsent.is_empty() {
-                // TLS may hold back what the socket had no room for.
+                // TLS may still buffer data that did not fit in the socket.
                 writer.flush().await?;
                 return std::future::pending().await;
             }
@@ -266,7 +266,7 @@ impl Connection {
         }
     }
 
-    /// Takes in what the server says. The answer to `call` is returned.
+    /// Processes a frame from the server. Returns the reply if it belongs to `call`.
     fn take(&mut self, frame: &Bytes, call: Option<&RequestWithHeader>) -> Result<Option<Result<ReplyBody, i32>>, ClientError> {
         let operation = |xid| call.filter(|call| call.xid == xid).map(|call| call.op);
         match client::decode(frame, operation).map_err(|what| ClientError::Connection(what.to_string()))? {

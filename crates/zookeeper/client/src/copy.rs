@@ -1,12 +1,12 @@
-//! `quorate zk copy`: carries the nodes below one node to another ensemble, while both serve.
+//! `quorate zk copy`: copies a subtree to another ensemble while both are serving.
 //!
 //! ```text
-//!   check      what the target has already must be the same, unless --overwrite was given
-//!   pass       each node of the source is compared with the target's, and written there       ┐ until a pass
-//!   catch up   nodes that a watch has reported meanwhile are compared once more               ┘ finds no difference
+//!   check      existing target nodes must match the source, unless --overwrite is set
+//!   pass       compare each source node with the target and write the differences    ┐ until a pass
+//!   catch up   recompare the nodes that a watch reported in the meantime             ┘ finds no difference
 //! ```
 //!
-//! Nothing is remembered from one run to the next, so a copy can be broken off anywhere and be run again.
+//! No state is kept between runs, so a copy can be interrupted at any point and rerun.
 
 mod compare;
 mod counters;
@@ -31,31 +31,31 @@ use tokio::time::{sleep, timeout};
 use znodes::{CreateMode, ErrorCode, OpResponse, QueryOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 
-/// If the target still differs after this many passes, another client is writing to it.
+/// Maximum number of passes. If the target still differs after that, another client is writing to it.
 const PASSES_MAX: usize = 10;
-/// How often the target hears of us while nothing happens at the source.
+/// Interval of keep-alives to the target while the source is idle.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(3);
-/// How long to wait between passes over a source that tells of no changes.
+/// Interval between passes if the source does not support recursive watches.
 const PAUSE: Duration = Duration::from_secs(10);
-/// So many changes are remembered one by one. After more, all nodes are compared.
+/// Maximum number of changed paths to track. Beyond it, all nodes are compared again.
 const CHANGES_MAX: usize = 1_000_000;
 
 /// The purpose of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum CheckRehearseOrCopy {
-    /// To find what the target has already and the source has not.
+    /// Find existing target nodes that conflict with the source.
     Check,
-    /// To tell what would be written.
+    /// Print the writes without performing them.
     Rehearse,
-    /// To make the target the same.
+    /// Update the target to match the source.
     Copy,
 }
 
-/// What to do when a node's sequence counter is lower at the target than at the source.
+/// How to handle a sequence counter that is lower on the target than on the source.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum CounterPolicy {
     Leave,
-    /// Children are still to come, each of which counts.
+    /// Only schedule another pass, because the children still to be copied will advance the counter.
     Find,
     Raise,
 }
@@ -64,25 +64,25 @@ struct Copier {
     source: TreeClient,
     target: TreeClient,
     purpose: CheckRehearseOrCopy,
-    /// Whether nodes that only the target has are deleted.
+    /// Whether to delete nodes that exist only on the target.
     deletes: bool,
     counting: CounterPolicy,
-    /// The target takes no nodes with a time to live.
+    /// The target does not support TTL nodes.
     lacks_ttl: bool,
     /// Nodes that have changed at the source since they were compared.
     changed: BTreeSet<String>,
-    /// Nodes that could not be written yet: their parents were not there.
+    /// Nodes to compare again, for example because their parent was missing.
     again: BTreeSet<String>,
-    /// More has changed than is remembered.
+    /// `changed` exceeded [`CHANGES_MAX`] and was cleared.
     overflowed: bool,
-    /// Which of the source's connections has a watch on all nodes, if it can have one.
+    /// The number of the source connection that holds the recursive watch, or `None` if unsupported.
     watched: Option<usize>,
     tally: CopyProgress,
 }
 
 pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<(), String> {
     if !reach.servers.is_empty() {
-        return Err("copy takes its servers from FROM and TO, and not from --servers".to_owned());
+        return Err("copy does not accept --servers: specify the servers in FROM and TO".to_owned());
     }
     let overlaps = options.from.overlaps(&options.to);
     let into_itself = || Err(format!("{} and {} overlap: a tree cannot be copied into itself", options.from, options.to));
@@ -135,24 +135,24 @@ pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<()
 }
 
 impl Copier {
-    /// A top that is not there is a mistake in the command, and not an empty tree.
+    /// A missing source root is a usage error, not an empty tree.
     async fn find_top(&mut self, options: &CopyArgs) -> Result<(), String> {
         let top = self.source.at("");
         let found = self.source.connection().await?.exists(&top, false).await;
         match found.map_err(|trouble| actions::Failure::Trouble(trouble, top.clone()).sentence())? {
             Some(_) => Ok(()),
-            None => Err(format!("{}: there is no node {top}", options.from.servers.join(","))),
+            None => Err(format!("{}: node {top} does not exist", options.from.servers.join(","))),
         }
     }
 
-    /// Whether both sides are the same ensemble, whatever its servers are called: a node was born once.
+    /// Detects the same ensemble under different addresses by comparing the czxid and ctime of top-level nodes.
     async fn is_one_ensemble(&mut self) -> Result<bool, String> {
         let list = QueryOp::GetChildren { path: "/".to_owned() };
         let said = self.source.ask(&mut [RequestWithHeader::read(0, list, false)]).await?;
         let Some(Ok(ReplyBody::Answer(OpResponse::Children { children, .. }))) = said.into_iter().next() else {
             return Ok(false);
         };
-        // Some may go meanwhile.
+        // Sample several nodes, because some may be deleted concurrently.
         let some: Vec<String> = children.into_iter().filter(|name| name != "zookeeper").take(20).collect();
         let ask = || {
             some.iter()
@@ -193,7 +193,7 @@ impl Copier {
         if options.quotas { self.copy_quotas().await } else { Ok(()) }
     }
 
-    /// Creates the nodes above the target's top.
+    /// Creates the ancestors of the target root.
     async fn make_way(&mut self) -> Result<(), String> {
         let top = self.target.at("");
         let above = top.match_indices('/').map(|(end, _)| &top[..end]).filter(|path| !path.is_empty());
@@ -203,13 +203,13 @@ impl Copier {
             if let Err(refusal) = said
                 && !refusal.is(ErrorCode::NodeExists)
             {
-                return Err(format!("cannot create the nodes above {top}: {}", refusal.sentence()));
+                return Err(format!("cannot create the ancestors of {top}: {}", refusal.sentence()));
             }
         }
         Ok(())
     }
 
-    /// Compares all nodes until the target has what the source has; with `counters`, sequential names go on where they were, too.
+    /// Runs passes until the target matches the source. With `counters`, also advances the sequence counters.
     async fn settle(&mut self, counters: bool) -> Result<(), String> {
         for pass in 0..PASSES_MAX {
             self.watch().await?;
@@ -230,14 +230,14 @@ impl Copier {
                 return Ok(());
             }
         }
-        // A node whose children fill more than an answer costs a connection, and with it the watch, in each pass.
+        // A child list that exceeds the reply size limit drops the connection, and thus the watch, in every pass.
         if self.tally.stale == 0 && self.tally.failed().is_err() {
             return Ok(());
         }
-        Err(format!("after {PASSES_MAX} passes {}; does somebody else write there?", self.tally.differences()))
+        Err(format!("after {PASSES_MAX} passes, {}; is another client writing to the target?", self.tally.differences()))
     }
 
-    /// Goes on copying what changes, until it is cancelled.
+    /// Keeps copying changes until canceled.
     async fn follow(&mut self) -> Result<(), String> {
         loop {
             if self.watched.is_none() {
@@ -260,7 +260,7 @@ impl Copier {
         }
     }
 
-    /// Has the source tell of changes, if it can.
+    /// Sets a recursive watch on the source, if supported.
     async fn watch(&mut self) -> Result<(), String> {
         if self.watched.is_none() || !self.is_watching() {
             let can = self.source.watch().await?;
@@ -269,7 +269,7 @@ impl Copier {
         Ok(())
     }
 
-    /// Whether the watch was not lost with its connection. A source that cannot have one loses none.
+    /// Whether the watch's connection is still current. Always true if the source does not support the watch.
     fn is_watching(&self) -> bool {
         self.watched.is_none_or(|connection| connection == self.source.connections())
     }

@@ -7,42 +7,42 @@ use std::path::PathBuf;
 use tls::{CertificateAndKeyPaths, Connector, Settings, Stream};
 use tokio::net::TcpStream;
 
-/// Whether TLS is spoken, and with which certificates. Files are PEM.
+/// TLS options. All files are PEM.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ZkTlsArgs {
-    /// Speak TLS, as at a secureClientPort. --cacert and --cert imply it
+    /// Use TLS, as required by a secureClientPort. Implied by --cacert and --cert
     #[arg(long, global = true, help_heading = "TLS")]
     tls: bool,
-    /// Authorities that the servers' certificates come from [default: those that the system trusts]
+    /// CA bundle for verifying server certificates [default: the system trust store]
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     cacert: Option<PathBuf>,
-    /// The certificate that servers are shown
+    /// Client certificate
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     cert: Option<PathBuf>,
-    /// Its key
+    /// Private key of the client certificate
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     key: Option<PathBuf>,
 }
 
 impl ZkTlsArgs {
-    /// With the certificates of a cluster that was started here.
+    /// Uses the certificates of a local dev cluster.
     pub fn with(DevTlsFiles { cacert, cert, key }: DevTlsFiles) -> ZkTlsArgs {
         ZkTlsArgs { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
     }
 
-    /// Reads the files. `None`: no TLS is wanted.
+    /// Loads the TLS files. Returns `None` if TLS is disabled.
     pub(super) fn connector(&self) -> Result<Option<Connector>, String> {
         let own = match (self.cert.clone(), self.key.clone()) {
             (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
             (None, None) if !self.tls && self.cacert.is_none() => return Ok(None),
             (None, None) => None,
-            _ => return Err("--cert and --key should be given together".to_owned()),
+            _ => return Err("--cert and --key must be specified together".to_owned()),
         };
         let settings = Settings { own, authorities: self.cacert.clone(), ..Settings::default() };
         Connector::new(settings, None).map(Some).map_err(|error| error.to_string())
     }
 
-    /// Connects to "host:port". With TLS the server's certificate has to be for that host.
+    /// Connects to "host:port". With TLS, the server's certificate must be valid for that host.
     pub(super) async fn connect(&self, address: &str) -> io::Result<Stream> {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;

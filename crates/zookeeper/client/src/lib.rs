@@ -1,4 +1,4 @@
-//! `quorate zk`: a small ZooKeeper client; and `zkCli.sh`, which is the same under Java's name and with its syntax.
+//! `quorate zk`, a small ZooKeeper client, and `zkCli.sh`, the same client with Java's name and syntax.
 
 #![forbid(unsafe_code)]
 
@@ -35,19 +35,18 @@ use cli::dev_endpoints::{Product, select_dev};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// Where a server listens if nothing else is known.
 const DEFAULT: &str = "127.0.0.1:2181";
-/// The session's time-out: a client that is killed is forgotten soon.
+/// Kept short, so that the session of a killed client expires soon.
 const SESSION: Duration = Duration::from_secs(10);
-/// How long to wait before the servers are tried again.
+/// Delay between rounds of connection attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Does it, and says plainly what went wrong.
+/// Runs a subcommand and prints any error to stderr.
 pub fn run(reach: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
         Ok(runtime) => runtime.block_on(attempt(reach, action)),
-        Err(error) => Err(format!("cannot start: {error}")),
+        Err(error) => Err(format!("cannot start the async runtime: {error}")),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -59,10 +58,10 @@ pub fn run(reach: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
 }
 
 async fn attempt(reach: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), String> {
-    // A wrong file is not worth a second try.
+    // Fail early on invalid TLS files: retrying would not help.
     reach.encryption.connector()?;
     match action {
-        // Servers that serve nobody can still be asked how they are.
+        // Needs no session, so it also works on servers that are not serving clients.
         ZkSubcommand::Status => return status::status(&servers(reach), reach).await,
         ZkSubcommand::Copy(options) => return copy::run(options, reach).await,
         ZkSubcommand::Watch { path, recursive } => {
@@ -76,7 +75,7 @@ async fn attempt(reach: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), St
         ZkSubcommand::Config(options) if options.watch => actions::perform(&mut connection, reach, action).await,
         other => match tokio::time::timeout(reach.timeout, actions::perform(&mut connection, reach, other)).await {
             Ok(done) => done,
-            Err(_) => Err(actions::Failure::Told(format!("no answer within {} s", reach.timeout.as_secs_f64()))),
+            Err(_) => Err(actions::Failure::Told(format!("no response within {} s", reach.timeout.as_secs_f64()))),
         },
     };
     let ended = done.map_err(|failure| failure.sentence());
@@ -86,17 +85,17 @@ async fn attempt(reach: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), St
     ended
 }
 
-/// A session with the first server that gives one; they are tried in turn until the time is over.
+/// Opens a session on the first available server, retrying until the timeout.
 async fn connect(reach: &ConnectionArgs) -> Result<Connection, String> {
     connect_after(reach, SESSION, &Session::default(), 0).await.map_err(|trouble| match trouble {
         ClientError::Refused(code) => show::error(code),
         ClientError::Connection(why) => {
-            format!("{why}\nis the ensemble running? `quorate dev --zookeeper` starts one here; --servers names another")
+            format!("{why}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set --servers")
         }
     })
 }
 
-/// The same with a server that has the transaction `seen`. A session that is given goes on.
+/// Like [`connect`], but requires a server that has reached `last_zxid`. Resumes `session` unless it is the default.
 async fn connect_after(
     reach: &ConnectionArgs,
     session_timeout: Duration,
@@ -108,19 +107,19 @@ async fn connect_after(
     let mut last = String::new();
     loop {
         for (server, others) in servers.iter().zip((0..servers.len() as u32).rev()) {
-            // One that says nothing leaves the others their time.
+            // Split the remaining time, so that an unresponsive server cannot use it all.
             let left = deadline.saturating_duration_since(Instant::now()) / (others + 1);
             match tokio::time::timeout(left, open(server, reach, session_timeout, session, seen)).await {
                 Ok(Err(ClientError::Connection(why))) => last = why,
                 Ok(done) => return done,
-                Err(_) if last.is_empty() => last = format!("{server}: no answer"),
+                Err(_) if last.is_empty() => last = format!("{server}: no response"),
                 Err(_) => {}
             }
         }
         if Instant::now() + PAUSE >= deadline {
             let patience = reach.timeout.as_secs_f64();
             return Err(ClientError::Connection(format!(
-                "no server serves within {patience} s; the last that was tried says: {last}"
+                "no server available within {patience} s; last error: {last}"
             )));
         }
         tokio::time::sleep(PAUSE).await;

@@ -9,22 +9,22 @@ use super::encryption::ZkTlsArgs;
 use clap::{Args, Subcommand};
 use std::time::Duration;
 
-/// How to reach the servers, and how to print.
+/// Connection and output options.
 #[derive(Args, Clone, Debug)]
 pub struct ConnectionArgs {
-    /// Servers to ask, apart by commas [default: those of a running `quorate dev --zookeeper`, else 127.0.0.1:2181]
+    /// Comma-separated servers [default: those of a running `quorate dev --zookeeper`, otherwise 127.0.0.1:2181]
     #[arg(long, value_delimiter = ',', global = true)]
     pub servers: Vec<String>,
-    /// Be somebody: "user:password", for nodes that ask for it
+    /// Authenticate with digest credentials
     #[arg(long, value_name = "USER:PASSWORD", global = true)]
     pub digest: Option<String>,
-    /// Be somebody in any scheme, such as "digest:user:password"; may be given several times
+    /// Authenticate with any scheme, such as "digest:user:password". Can be repeated
     #[arg(long, value_name = "SCHEME:CREDENTIALS", value_parser = identity, global = true)]
     pub auth: Vec<AuthCredentials>,
     /// Print JSON
     #[arg(long, global = true)]
     pub json: bool,
-    /// How long to try, in seconds
+    /// Timeout in seconds
     #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds, global = true)]
     pub timeout: Duration,
     #[command(flatten)]
@@ -38,21 +38,21 @@ pub struct AuthCredentials {
     pub(crate) credentials: String,
 }
 
-/// What to do.
+/// A `quorate zk` subcommand.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ZkSubcommand {
     /// List the names of a node's children
     Ls {
-        /// The node
+        /// Node path
         #[arg(default_value = "/", value_parser = path)]
         path: String,
-        /// All nodes below it, with their paths
+        /// List the full paths of the node and all its descendants
         #[arg(short = 'R', long)]
         recursive: bool,
     },
     /// Read a node's data
     Get {
-        /// The node
+        /// Node path
         #[arg(value_parser = path)]
         path: String,
     },
@@ -60,96 +60,96 @@ pub enum ZkSubcommand {
     Create(CreateArgs),
     /// Write a node's data
     Set {
-        /// The node
+        /// Node path
         #[arg(value_parser = path)]
         path: String,
-        /// Its data; read from standard input if absent
+        /// New data [default: read from standard input]
         data: Option<String>,
-        /// Only if the data has this version
+        /// Fail unless the node has this data version
         #[arg(long, default_value_t = -1, hide_default_value = true, allow_negative_numbers = true)]
         version: i32,
     },
     /// Delete a node
     Rm {
-        /// The node
+        /// Node path
         #[arg(value_parser = path)]
         path: String,
-        /// And all below it
+        /// Also delete all descendants
         #[arg(short, long, conflicts_with = "version")]
         recursive: bool,
-        /// Only if the data has this version
+        /// Fail unless the node has this data version
         #[arg(long, default_value_t = -1, hide_default_value = true, allow_negative_numbers = true)]
         version: i32,
     },
-    /// Print what is known of a node beside its data
+    /// Print a node's metadata
     Stat {
-        /// The node
+        /// Node path
         #[arg(value_parser = path)]
         path: String,
     },
-    /// Print what happens to a node and its children, until it is stopped
+    /// Print changes to a node and its children until interrupted
     Watch {
-        /// The node, which need not be there yet
+        /// Node path. The node does not need to exist yet
         #[arg(value_parser = path)]
         path: String,
-        /// And to all below it
+        /// Also watch all descendants
         #[arg(short, long)]
         recursive: bool,
     },
-    /// Who may do what with a node
+    /// Get or set a node's ACL
     Acl {
         #[command(subcommand)]
         action: AclAction,
     },
-    /// How much may be below a node
+    /// Manage subtree quotas
     Quota {
         #[command(subcommand)]
         action: QuotaAction,
     },
-    /// Create, set, rm and check nodes: all at once, or nothing
+    /// Run create, set, rm and check operations atomically
     Multi {
-        /// Operations, each in quotation marks, such as 'create /a data', 'set /b data', 'rm /c', 'check /d --version 3';
-        /// read from standard input if absent, one a line
+        /// Quoted operations, such as 'create /a data', 'set /b data', 'rm /c', 'check /d --version 3' [default: read from
+        /// standard input, one per line]
         #[arg(value_parser = operation)]
         operations: Vec<MultiOperation>,
     },
-    /// Print who the server takes this client for
+    /// Print the client's authenticated identities
     Whoami,
-    /// Print the list of servers
+    /// Print the ensemble configuration
     Config(ConfigArgs),
-    /// Change the list of servers, which need reconfigEnabled=true
+    /// Change the ensemble membership (requires reconfigEnabled=true)
     Reconfig(ReconfigArgs),
-    /// Copy a tree to another ensemble, while both serve
+    /// Copy a subtree to another ensemble while both are running
     Copy(CopyArgs),
-    /// How each server is
+    /// Show the status of each server
     Status,
 }
 
 #[derive(Args, Clone, Debug)]
 pub struct CreateArgs {
-    /// The node
+    /// Node path
     #[arg(value_parser = path)]
     pub path: String,
-    /// Its data
+    /// Initial data
     pub data: Option<String>,
-    /// Append a counter to its name
+    /// Append a sequence number to the name
     #[arg(short, long, conflicts_with = "container")]
     pub sequential: bool,
-    /// Delete it when its last child is
+    /// Create a container node, which is deleted after its last child is removed
     #[arg(short, long)]
     pub container: bool,
-    /// Delete it when it has no children and was not changed for so many milliseconds
+    /// Delete the node once it has no children and has not been modified for this long
     #[arg(short, long, value_name = "MILLISECONDS", conflicts_with = "container")]
     pub ttl: Option<i64>,
-    /// Who may do what with it [default: world:anyone:cdrwa]
+    /// ACL of the new node [default: world:anyone:cdrwa]
     #[arg(long, value_name = "SCHEME:ID:PERMISSIONS,...", value_parser = subcommands::acl)]
     pub acl: Option<subcommands::AccessList>,
-    /// Create the nodes above it, too
+    /// Create missing parent nodes
     #[arg(short, long)]
     pub parents: bool,
 }
 
-/// A path as ZooKeeper takes it, or what it should have been.
+/// Validates a node path. The error suggests a correction.
 fn path(text: &str) -> Result<String, String> {
     if text == "/" {
         return Ok(text.to_owned());
@@ -157,9 +157,9 @@ fn path(text: &str) -> Result<String, String> {
     let right = format!("/{}", text.trim_matches('/'));
     match text {
         _ if text == right => Ok(right),
-        "" => Err("a path begins with /, the root".to_owned()),
-        _ if !text.starts_with('/') => Err(format!("a path begins with /; is it meant to be {right}?")),
-        _ => Err(format!("a path does not end with /; is it meant to be {right}?")),
+        "" => Err("path must start with /".to_owned()),
+        _ if !text.starts_with('/') => Err(format!("path must start with /; did you mean {right}?")),
+        _ => Err(format!("path must not end with /; did you mean {right}?")),
     }
 }
 
@@ -168,7 +168,7 @@ fn identity(text: &str) -> Result<AuthCredentials, String> {
         Some((scheme, credentials)) if !scheme.is_empty() => {
             Ok(AuthCredentials { scheme: scheme.to_owned(), credentials: credentials.to_owned() })
         }
-        _ => Err("it should begin with a scheme, as in digest:user:password".to_owned()),
+        _ => Err("missing scheme: expected SCHEME:CREDENTIALS, such as digest:user:password".to_owned()),
     }
 }
 
@@ -182,7 +182,7 @@ mod tests {
             assert_eq!(path(good).as_deref(), Ok(good));
         }
         for (wrong, right) in [("a", "/a"), ("a/b/", "/a/b"), ("/a/", "/a")] {
-            assert!(path(wrong).is_err_and(|why| why.ends_with(&format!("is it meant to be {right}?"))), "{wrong}");
+            assert!(path(wrong).is_err_and(|why| why.ends_with(&format!("did you mean {right}?"))), "{wrong}");
         }
         assert!(path("").is_err());
     }

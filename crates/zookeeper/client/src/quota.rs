@@ -1,20 +1,20 @@
-//! Quotas, as Java's client keeps them: limits and usage are the data of two nodes below `/zookeeper/quota` (Java: `SetQuotaCommand`,
-//! `DelQuotaCommand`, `ListQuotaCommand`).
+//! Quotas in the Java client's layout: limits and usage are stored in two nodes under `/zookeeper/quota` (Java:
+//! `SetQuotaCommand`, `DelQuotaCommand`, `ListQuotaCommand`).
 
 use super::actions::node;
 use super::connection::{ClientError, Connection};
 use bytes::Bytes;
 use znodes::{CreateMode, ErrorCode, QuotaValues, WriteOp, limited, limits_of, stats_of};
 
-/// Below this node is one for each that has a quota.
+/// Root of the tree that mirrors every path with a quota.
 pub(super) const QUOTAS: &str = "/zookeeper/quota";
 
-/// The four limits, by the letters of Java's options and by their names in the node.
+/// The four limits, as (Java option letter, key in the limits node).
 pub(super) const KEYS: [(&str, &str); 4] = [("n", "count"), ("b", "bytes"), ("N", "countHardLimit"), ("B", "byteHardLimit")];
 
-/// Why a quota command failed.
+/// A quota command failure.
 pub(super) enum Failure {
-    /// In a sentence.
+    /// A ready-made error message.
     Told(String),
     Trouble(ClientError),
 }
@@ -25,13 +25,13 @@ impl From<ClientError> for Failure {
     }
 }
 
-/// Limits and usage. `None`: there is no quota on this node.
+/// Returns the limits and usage, or `None` if the node has no quota.
 pub(super) async fn read(connection: &mut Connection, path: &str) -> Result<Option<(QuotaValues, QuotaValues)>, ClientError> {
     let Some(limits) = usage(connection, &limits_of(path)).await? else { return Ok(None) };
     Ok(usage(connection, &stats_of(path)).await?.map(|used| (limits, used)))
 }
 
-/// Sets what `wanted` says, and leaves the other limits as they are. Returns limits and usage.
+/// Updates the limits that are set in `requested` and keeps the others. Returns the limits and usage.
 pub(super) async fn set(
     connection: &mut Connection,
     path: &str,
@@ -41,7 +41,7 @@ pub(super) async fn set(
         return Err(Failure::Told(format!("{path} does not exist.")));
     }
     let at = format!("{QUOTAS}{path}");
-    // Of two quotas on one way only the lower one would count.
+    // Reject nested quotas, because only the innermost would apply.
     for below in present(connection.tree(&at).await)?.unwrap_or_default() {
         let other = limited(&below).filter(|other| *other != path);
         if let Some(other) = other {
@@ -64,13 +64,13 @@ pub(super) async fn set(
     Ok((limits, used))
 }
 
-/// Whether more is used than one of the limits allows.
+/// Whether the usage exceeds any limit.
 pub(super) fn is_exceeded((limits, used): &(QuotaValues, QuotaValues)) -> bool {
     let is_above = |used: i64, keys: [&str; 2]| keys.iter().any(|key| (0..used).contains(&limits.get(key)));
     is_above(used.count(), ["count", "countHardLimit"]) || is_above(used.bytes(), ["bytes", "byteHardLimit"])
 }
 
-/// Lifts the limits of these names, or all with their nodes. False: there is no quota.
+/// Removes the limits in `keys`, or the entire quota if `keys` is empty. Returns false if there is no quota.
 pub(super) async fn delete(connection: &mut Connection, path: &str, keys: &[&str]) -> Result<bool, ClientError> {
     let Some(mut limits) = usage(connection, &limits_of(path)).await? else { return Ok(false) };
     if !keys.is_empty() {
@@ -82,7 +82,7 @@ pub(super) async fn delete(connection: &mut Connection, path: &str, keys: &[&str
     for name in connection.children(&at, false).await?.0 {
         connection.delete(&format!("{at}/{name}"), -1).await?;
     }
-    // Nodes above that served no other quota go, too.
+    // Also remove ancestors that no other quota needs.
     while at != QUOTAS && connection.children(&at, false).await?.0.is_empty() {
         connection.delete(&at, -1).await?;
         at.truncate(at.rfind('/').unwrap_or_default());
@@ -90,14 +90,14 @@ pub(super) async fn delete(connection: &mut Connection, path: &str, keys: &[&str
     Ok(true)
 }
 
-/// The nodes at or below `path` that have a quota.
+/// Returns the paths at or below `path` that have a quota.
 pub(super) async fn all(connection: &mut Connection, path: &str) -> Result<Vec<String>, ClientError> {
     let nodes = present(connection.tree(&format!("{QUOTAS}{}", path.trim_end_matches('/'))).await)?;
     let nodes = nodes.unwrap_or_default();
     Ok(nodes.iter().filter_map(|node| limited(node)).map(str::to_owned).collect())
 }
 
-/// Makes these the limits, whatever there was.
+/// Replaces all limits, creating the quota if needed.
 pub(super) async fn replace(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {
     match usage(connection, &limits_of(path)).await? {
         None => write_new(connection, path, limits).await,
@@ -121,12 +121,11 @@ async fn write_new(connection: &mut Connection, path: &str, limits: &QuotaValues
         }
     }
     connection.create(node(&limits_of(path), limits.to_string().into(), persistent)).await?;
-    // The servers count what there is when this node is created.
+    // Creating the stats node makes the servers compute the current usage.
     connection.create(node(&stats_of(path), QuotaValues::new(0, 0).to_string().into(), persistent)).await?;
     Ok(())
 }
 
-/// What a new quota says of each limit: none.
 fn nothing() -> QuotaValues {
     let mut limits = QuotaValues::default();
     KEYS.iter().for_each(|(_, key)| limits.set(key, -1));
@@ -138,7 +137,7 @@ async fn usage(connection: &mut Connection, path: &str) -> Result<Option<QuotaVa
     Ok(data.map(|(data, _)| QuotaValues::parse(&data.unwrap_or_default())))
 }
 
-/// `None`: there is no such node.
+/// Maps `NoNode` to `None`.
 fn present<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match answer {
         Err(ClientError::Refused(code)) if code == ErrorCode::NoNode.number() => Ok(None),

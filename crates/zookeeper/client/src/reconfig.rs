@@ -1,17 +1,17 @@
-//! Builds a reconfig request, which changes the list of servers (Java: `ReconfigCommand`).
+//! Builds a reconfig request, which changes the membership (Java: `ReconfigCommand`).
 
 use std::path::Path;
 use zookeeper_wire::client::Reconfig;
 use zookeeper_wire::config::Ensemble;
 
-/// The servers that join and leave, or the complete list, separated by commas.
+/// Comma-separated joining and leaving servers, or the complete new membership.
 #[derive(Default)]
 pub(super) struct ReconfigRequest<'a> {
     pub(super) add: Option<String>,
     pub(super) remove: Option<String>,
     pub(super) members: Option<String>,
     pub(super) file: Option<&'a Path>,
-    /// The version that the present list must have, in hexadecimal digits.
+    /// The expected version of the current configuration, in hex.
     pub(super) version: Option<&'a str>,
 }
 
@@ -20,7 +20,7 @@ impl ReconfigRequest<'_> {
         let lowercase = |text: Option<String>| text.map(|text| text.to_lowercase());
         let version = |text: &str| {
             i64::from_str_radix(text, 16)
-                .map_err(|_| format!("version {text} should be hexadecimal digits, as in the list's line version="))
+                .map_err(|_| format!("invalid version {text}: expected hexadecimal, as in the version= line of the configuration"))
         };
         let members = match self.file {
             Some(file) => Some(read(file)?),
@@ -38,15 +38,15 @@ impl ReconfigRequest<'_> {
 fn read(file: &Path) -> Result<String, String> {
     let wrong = |why: String| format!("{}: {why}", file.display());
     let bytes = cli::text::read(file).map_err(|error| wrong(error.to_string()))?;
-    let text = String::from_utf8(bytes).map_err(|_| wrong("it is no text in UTF-8".to_owned()))?;
+    let text = String::from_utf8(bytes).map_err(|_| wrong("not valid UTF-8".to_owned()))?;
     let ensemble: Ensemble = text.parse().map_err(|line: zookeeper_wire::config::BadLine| wrong(line.to_string()))?;
     if ensemble.servers.is_empty() {
-        return Err(wrong("it names no server; lines such as server.1=HOST:PORT:PORT;CLIENT_PORT do".to_owned()));
+        return Err(wrong("no servers found: expected lines such as server.1=HOST:PORT:PORT;CLIENT_PORT".to_owned()));
     }
     Ok(ensemble.to_string())
 }
 
-/// The version, and where clients reach the servers (Java: `ConfigUtils.getClientConfigStr`).
+/// Formats the version and the client addresses (Java: `ConfigUtils.getClientConfigStr`).
 pub(super) fn for_clients(list: &str) -> String {
     let Ok(ensemble) = list.parse::<Ensemble>() else { return " ".to_owned() };
     let clients = ensemble.servers.values().filter_map(|server| server.client.as_ref().map(ToString::to_string));
@@ -67,14 +67,14 @@ mod tests {
 
     #[test]
     fn a_list_is_read_whichever_way_it_was_saved() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let file = folder.path().join("servers");
         let text = "server.1=a:1:2;3\r\nserver.2=b:1:2;3\r\n";
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let lists = [text.as_bytes().to_vec(), [b"\xef\xbb\xbf", text.as_bytes()].concat(), [&b"\xff\xfe"[..], &wide].concat()]
             .map(|saved| {
-                std::fs::write(&file, saved).expect("a file");
-                read(&file).expect("it names servers")
+                std::fs::write(&file, saved).expect("write config file");
+                read(&file).expect("parse config file")
             });
         assert!(lists[0].contains("server.2=b:1:2") && lists.iter().all(|list| *list == lists[0]), "{lists:?}");
     }

@@ -1,11 +1,11 @@
-//! `zkCli.sh`: this binary under the name of ZooKeeper's own client, as scripts and people call it in containers.
+//! `zkCli.sh`: emulates ZooKeeper's client when the binary is invoked under that name, as is common in containers.
 //!
 //! ```text
 //!   zkCli.sh [-server host:port[,…][/chroot]] ls /      one command
-//!   echo 'ls /' | zkCli.sh                              a line for each, over one session
+//!   echo 'ls /' | zkCli.sh                              one command per line, in one session
 //! ```
 //!
-//! Answers go to standard output and errors to standard error, in Java's words and with its exit codes.
+//! Results go to standard output and errors to standard error, with Java's messages and exit codes.
 
 mod client;
 mod command;
@@ -35,11 +35,11 @@ impl Failure {
     }
 }
 
-/// Does what the words after the program's name ask for.
+/// Runs zkCli.sh. `arguments` excludes the program name.
 pub fn run(arguments: &[String]) -> ExitCode {
     let done = options(arguments).and_then(|(place, words)| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::new(format!("cannot start: {error}")))?;
+        let runtime = runtime.map_err(|error| Failure::new(format!("cannot start the async runtime: {error}")))?;
         runtime.block_on(attend(place, words))
     });
     match done {
@@ -51,7 +51,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// The servers, and the words of a command.
+/// Parses the global options. Returns the connect string and the remaining arguments.
 fn options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> {
     let mut place = ConnectString::parse("localhost").map_err(Failure::new)?;
     let mut rest = arguments;
@@ -62,18 +62,19 @@ fn options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> 
         rest = others.get(1..).unwrap_or_default();
         match name {
             "server" => place = ConnectString::parse(value?).map_err(Failure::new)?,
-            // The session's own time-out is short, since it ends with this program; how long connections may take is PATIENCE.
+            // Ignored: the session ends with this process, so its timeout is always short. Connecting is limited by
+            // `CONNECT_TIMEOUT`.
             "timeout" => _ = value?,
             "r" | "readonly" | "waitforconnection" => rest = others,
             "client-configuration" => {
                 return Err(Failure::new(
-                    "-client-configuration is not built: it is for TLS and SASL, which this client does not speak yet",
+                    "-client-configuration is not supported: this client does not implement TLS or SASL yet",
                 ));
             }
             "h" | "help" | "-help" => return Err(Failure { sentence: command::usage(), code: 0 }),
             _ => {
                 return Err(Failure::new(format!(
-                    "{option} is no option; expected -server host:port, -timeout or -r\n{}",
+                    "unknown option {option}: expected -server host:port, -timeout or -r\n{}",
                     command::usage()
                 )));
             }
@@ -97,12 +98,12 @@ async fn attend(place: ConnectString, words: &[String]) -> Result<ExitCode, Fail
     done.and_then(|told| told.tell()).map(|()| ExitCode::SUCCESS)
 }
 
-/// Prints at once.
+/// Writes to standard output immediately.
 fn say(text: &str) -> Result<(), Failure> {
-    cli::text::write_stdout(text.as_bytes()).map_err(|error| Failure::new(format!("cannot print: {error}")))
+    cli::text::write_stdout(text.as_bytes()).map_err(|error| Failure::new(format!("cannot write to standard output: {error}")))
 }
 
 fn complain(sentence: &str) {
-    // Nobody is left to hear of it if this fails.
+    // A failure to write to stderr cannot be reported anywhere.
     eprintln!("{}", sentence.trim_end());
 }

@@ -8,33 +8,33 @@ use cli::table::Table;
 use serde_json::{Value, json};
 use znodes::{Acl, ClientInfo, ErrorCode, QuotaValues, Stat, WatchEventKind};
 
-/// An error in a sentence.
+/// Returns the message for an error code.
 pub(super) fn error(code: i32) -> String {
     let known = match ErrorCode::from_number(code) {
-        Some(ErrorCode::NoNode) => "there is no such node",
-        Some(ErrorCode::NodeExists) => "there is such a node already",
-        Some(ErrorCode::NotEmpty) => "it has children; -r deletes them, too",
-        Some(ErrorCode::BadVersion) => "its data has another version",
-        Some(ErrorCode::NoAuth) => "not allowed; --digest user:password or --auth says who you are",
+        Some(ErrorCode::NoNode) => "node does not exist",
+        Some(ErrorCode::NodeExists) => "node already exists",
+        Some(ErrorCode::NotEmpty) => "node has children; use -r to delete them too",
+        Some(ErrorCode::BadVersion) => "version mismatch",
+        Some(ErrorCode::NoAuth) => "permission denied; authenticate with --digest user:password or --auth",
         Some(ErrorCode::BadArguments) => {
-            "the server does not take these arguments (a path begins with / and does not end with it)"
+            "invalid arguments (a path must start with / and must not end with /)"
         }
-        Some(ErrorCode::NoChildrenForEphemerals) => "ephemeral nodes have no children",
-        Some(ErrorCode::QuotaExceeded) => "a quota is exceeded",
+        Some(ErrorCode::NoChildrenForEphemerals) => "ephemeral nodes cannot have children",
+        Some(ErrorCode::QuotaExceeded) => "quota exceeded",
         Some(ErrorCode::Unimplemented) => {
-            "the server cannot do this (nodes with a time to live need zookeeper.extendedTypesEnabled=true)"
+            "not supported by the server (TTL nodes require zookeeper.extendedTypesEnabled=true)"
         }
-        Some(ErrorCode::MarshallingError) => "the server cannot read this, or its answer would be too long",
-        Some(ErrorCode::InvalidAcl) => "the server does not know a scheme of this access list, or what it says of somebody",
-        Some(ErrorCode::AuthFailed) => "the server does not accept who you say you are (--digest, --auth)",
+        Some(ErrorCode::MarshallingError) => "the server cannot parse the request, or the reply would be too large",
+        Some(ErrorCode::InvalidAcl) => "invalid ACL: unknown scheme or invalid id",
+        Some(ErrorCode::AuthFailed) => "authentication failed; check --digest and --auth",
         Some(ErrorCode::ReconfigDisabled) => {
-            "the servers' list cannot be changed so without reconfigEnabled=true on each of them"
+            "reconfig is disabled; set reconfigEnabled=true on every server"
         }
-        Some(ErrorCode::ReconfigInProgress) => "another change of the servers' list is under way",
-        Some(ErrorCode::NewConfigNoQuorum) => "a majority of the new list has to follow the leader first",
-        Some(ErrorCode::ThrottledOp) => "the server has too much to do",
-        Some(other) => return format!("the server answered {other:?} ({code})"),
-        None => return format!("the server answered with error {code}"),
+        Some(ErrorCode::ReconfigInProgress) => "another reconfiguration is in progress",
+        Some(ErrorCode::NewConfigNoQuorum) => "a quorum of the new configuration must be following the leader first",
+        Some(ErrorCode::ThrottledOp) => "request throttled: the server is overloaded",
+        Some(other) => return format!("the server returned {other:?} ({code})"),
+        None => return format!("the server returned error {code}"),
     };
     known.to_owned()
 }
@@ -58,14 +58,14 @@ pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) ->
         match text {
             None => object["data"] = Value::Null,
             Some(Ok(text)) => object["data"] = text.into(),
-            Some(Err(_)) => object["data_base64"] = STANDARD.encode(data.expect("it is no text")).into(),
+            Some(Err(_)) => object["data_base64"] = STANDARD.encode(data.expect("data is present")).into(),
         }
         return format!("{object}\n");
     }
     format!("{}\n", String::from_utf8_lossy(data.map_or(&[], |data| data)))
 }
 
-/// The words and the order of zkCli, so that eyes and scripts find what they know.
+/// Uses zkCli's field names and order, which users and scripts already know.
 pub(super) fn stat(path: &str, stat: &Stat, json: bool) -> String {
     if json {
         return format!("{}\n", json!({ "path": path, "stat": numbers(stat) }));
@@ -97,7 +97,7 @@ pub(super) fn event(event: WatchEventKind, path: &str, json: bool) -> String {
     if json { format!("{}\n", json!({ "event": what, "path": path })) } else { format!("{what:9} {path}\n") }
 }
 
-/// An entry a line, as it can be typed.
+/// Formats one entry per line, in the syntax that `acl set` accepts.
 pub(super) fn acl(path: &str, acl: &[Acl], stat: &Stat, json: bool) -> String {
     let entries: Vec<String> = acl.iter().map(access::entry).collect();
     if json {
@@ -111,7 +111,7 @@ pub(super) fn who(who: &[ClientInfo], json: bool) -> String {
     names(&lines, json)
 }
 
-/// The list of servers, as it is written.
+/// Formats the ensemble configuration.
 pub(super) fn list(text: &str, stat: Option<&Stat>, json: bool) -> String {
     if json {
         return format!("{}\n", json!({ "config": text, "stat": stat.map(numbers) }));
@@ -119,7 +119,7 @@ pub(super) fn list(text: &str, stat: Option<&Stat>, json: bool) -> String {
     format!("{}\n{}", text.trim_end(), stat.map(|known| self::stat("", known, false)).unwrap_or_default())
 }
 
-/// Nodes with their limits and what is used.
+/// Formats each path with its limits and usage.
 pub(super) fn quotas(quotas: &[(String, QuotaValues, QuotaValues)], json: bool) -> String {
     let number = |value: i64| if value < 0 { "-".to_owned() } else { value.to_string() };
     let mut table = Table::new(&["path", "nodes", "limit", "hard limit", "bytes", "limit", "hard limit"]);
@@ -172,8 +172,8 @@ mod tests {
 
     #[test]
     fn errors_are_sentences() {
-        assert_eq!(error(-101), "there is no such node");
-        assert_eq!(error(-118), "the server answered SessionMoved (-118)");
-        assert_eq!(error(-9), "the server answered with error -9");
+        assert_eq!(error(-101), "node does not exist");
+        assert_eq!(error(-118), "the server returned SessionMoved (-118)");
+        assert_eq!(error(-9), "the server returned error -9");
     }
 }

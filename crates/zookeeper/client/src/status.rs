@@ -1,4 +1,4 @@
-//! Server status, from the four-letter word that every ZooKeeper answers: `srvr`.
+//! Server status from `srvr`, the four-letter command that every ZooKeeper server supports.
 
 use super::encryption::ZkTlsArgs;
 use super::options::ConnectionArgs;
@@ -17,11 +17,11 @@ pub struct SrvrOutput {
     connections: String,
     outstanding: String,
     nodes: String,
-    /// Least, mean and most, in milliseconds.
+    /// min/avg/max, in milliseconds.
     latency: String,
 }
 
-/// Asks every server by itself: one that is down does not hide how the others are.
+/// Queries each server separately, so that one being down does not hide the others' status.
 pub(super) async fn status(servers: &[String], reach: &ConnectionArgs) -> Result<(), String> {
     let patience = reach.timeout.min(Duration::from_secs(2));
     let mut answers = Vec::new();
@@ -34,14 +34,15 @@ pub(super) async fn status(servers: &[String], reach: &ConnectionArgs) -> Result
     match silent.len() {
         0 => Ok(()),
         count if count == servers.len() => Err(format!(
-            "no server answered\n  {}\nis the ensemble running? `quorate dev --zookeeper` starts one here; --servers names another",
+            "no server responded\n  {}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set \
+             --servers",
             silent.join("\n  ")
         )),
-        count => Err(format!("{count} of {} servers did not answer\n  {}", servers.len(), silent.join("\n  "))),
+        count => Err(format!("{count} of {} servers did not respond\n  {}", servers.len(), silent.join("\n  "))),
     }
 }
 
-/// Asks one server, in the clear.
+/// Queries one server without TLS.
 pub async fn srvr(server: &str, patience: Duration) -> Result<SrvrOutput, String> {
     ask(server, &ZkTlsArgs::default(), patience).await
 }
@@ -55,14 +56,14 @@ async fn ask(server: &str, encryption: &ZkTlsArgs, patience: Duration) -> Result
         Ok::<String, std::io::Error>(answer)
     };
     match tokio::time::timeout(patience, asked).await {
-        Ok(Ok(answer)) => parse(&answer).ok_or_else(|| answer.lines().next().unwrap_or("it said nothing").to_owned()),
-        Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => Err("nobody listens there".to_owned()),
+        Ok(Ok(answer)) => parse(&answer).ok_or_else(|| answer.lines().next().unwrap_or("empty response").to_owned()),
+        Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => Err("connection refused".to_owned()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no answer within {} ms", patience.as_millis())),
+        Err(_) => Err(format!("no response within {} ms", patience.as_millis())),
     }
 }
 
-/// `None` if it is something else, such as that the server serves nobody at present, or does not know the word.
+/// Returns `None` for any other output, such as when the server is not serving or rejects the command.
 fn parse(answer: &str) -> Option<SrvrOutput> {
     let value = |name: &str| {
         let line = answer.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -136,15 +137,15 @@ mod tests {
         let answer = "Zookeeper version: 3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on 2024-10-17 23:21 UTC\n\
                       Latency min/avg/max: 0/0.5/12\nReceived: 7\nSent: 6\nConnections: 2\nOutstanding: 0\nZxid: 0x100000004\n\
                       Mode: follower\nNode count: 6\n";
-        let srvr = parse(answer).expect("it serves");
+        let srvr = parse(answer).expect("valid srvr output");
         assert_eq!((srvr.mode.as_str(), srvr.version.as_str(), srvr.zxid.as_str()), ("follower", "3.9.3", "0x100000004"));
         let (server, down) = ("a:1".to_owned(), "b:1".to_owned());
-        let answers = [(&server, Ok(srvr)), (&down, Err("nobody listens there".to_owned()))];
+        let answers = [(&server, Ok(srvr)), (&down, Err("connection refused".to_owned()))];
         let table = told_table(&answers);
         assert!(table.contains("a:1     follower  0x100000004  6      2            0            0/0.5/12"), "{table}");
         assert!(table.contains("b:1     down"), "{table}");
-        let object: Value = serde_json::from_str(&told_json(&answers)).expect("JSON");
-        assert_eq!((&object[0]["latency_ms"][1], &object[1]["error"]), (&json!(0.5), &json!("nobody listens there")));
+        let object: Value = serde_json::from_str(&told_json(&answers)).expect("valid JSON");
+        assert_eq!((&object[0]["latency_ms"][1], &object[1]["error"]), (&json!(0.5), &json!("connection refused")));
         assert_eq!(parse("This ZooKeeper instance is not currently serving requests\n"), None);
     }
 }

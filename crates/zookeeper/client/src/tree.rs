@@ -11,19 +11,19 @@ use znodes::{AddMode, ErrorCode, QueryOp};
 use zookeeper_wire::client::{ReplyBody, RequestBody, RequestWithHeader};
 use zookeeper_wire::opcode;
 
-/// How long to look for a server after one was lost: an election takes some seconds.
+/// Timeout for reconnecting. It must cover an election, which takes several seconds.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// A server that says nothing for so long counts as lost. It may have a thousand requests to answer.
+/// A server that is silent for this long is considered lost. It may have a thousand requests queued.
 const SESSION: Duration = Duration::from_secs(30);
-/// A request that costs so many connections in a row is what ends them.
+/// Number of consecutive connection losses after which the request is assumed to cause them.
 const LOSSES_MAX: usize = 3;
 
-/// Why a request failed.
+/// A request failure.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum TreeRequestError {
-    /// By the server.
+    /// The server returned this error code.
     Code(i32),
-    /// Each server closes the connection when it gets this request, or cannot be understood.
+    /// On every attempt, the server closed the connection or sent an invalid reply.
     Lost(String),
 }
 
@@ -46,14 +46,13 @@ pub(super) struct TreeClient {
     place: ConnectString,
     reach: ConnectionArgs,
     connection: Option<Connection>,
-    /// The newest transaction that was seen here. Servers that lag behind it are not asked.
+    /// The highest zxid seen. Servers that lag behind it are skipped.
     seen: i64,
-    /// How often a connection was made.
     connections: usize,
 }
 
 impl TreeClient {
-    /// `reach` says how to ask; its servers do not count.
+    /// Connects to the servers in `connect_string`. Those in `connection_args` are ignored.
     pub(super) async fn open(place: &ConnectString, reach: &ConnectionArgs) -> Result<TreeClient, String> {
         let reach = ConnectionArgs { servers: place.servers.clone(), ..reach.clone() };
         let mut tree = TreeClient { place: place.clone(), reach, connection: None, seen: 0, connections: 0 };
@@ -66,18 +65,18 @@ impl TreeClient {
         &self.place.chroot
     }
 
-    /// The whole path of a node; `below` is empty, or its path below the top of this tree.
+    /// Prepends the chroot. `relative_path` is empty for the root of the tree.
     pub(super) fn at(&self, below: &str) -> String {
         let path = format!("{}{below}", self.place.chroot);
         if path.is_empty() { "/".to_owned() } else { path }
     }
 
-    /// How often a connection was made. With each, watches have to be set again.
+    /// Returns the number of connections made so far. Watches must be set again on each.
     pub(super) fn connections(&self) -> usize {
         self.connections
     }
 
-    /// A connection to a server that serves.
+    /// Returns the connection, connecting to an available server if needed.
     pub(super) async fn connection(&mut self) -> Result<&mut Connection, String> {
         if self.connection.is_none() {
             let connected = connect_after(&self.reach, SESSION, &Session::default(), self.seen).await;
@@ -87,10 +86,10 @@ impl TreeClient {
             })?);
             self.connections += 1;
         }
-        Ok(self.connection.as_mut().expect("made above"))
+        Ok(self.connection.as_mut().expect("connected above"))
     }
 
-    /// Leaves the connection, whose answers nobody waits for any more.
+    /// Drops the connection, abandoning any pending replies.
     pub(super) fn forget(&mut self) {
         self.connection = None;
     }
@@ -101,7 +100,8 @@ impl TreeClient {
         }
     }
 
-    /// Asks for all at once, and again if a server goes away: so a write may be done twice. An error means that no server serves.
+    /// Pipelines the requests and retries after a connection loss, so a write may be applied twice. Fails only if no server is
+    /// available.
     pub(super) async fn ask(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<ServerReply>, String> {
         if calls.is_empty() {
             return Ok(Vec::new());
@@ -109,7 +109,7 @@ impl TreeClient {
         if let Ok(said) = self.attempt(calls, LOSSES_MAX - 1).await? {
             return Ok(said);
         }
-        // One of them may be more than a server takes (`jute.maxbuffer`).
+        // Retry individually, because one request may exceed the server's `jute.maxbuffer`.
         let mut said = Vec::with_capacity(calls.len());
         for call in calls {
             match self.attempt(slice::from_mut(call), LOSSES_MAX).await? {
@@ -120,7 +120,7 @@ impl TreeClient {
         Ok(said)
     }
 
-    /// The inner error says why connections were lost, all of `times`.
+    /// If all `attempts` lose their connection, the inner error holds the last reason.
     async fn attempt(
         &mut self,
         calls: &mut [RequestWithHeader],
@@ -144,13 +144,14 @@ impl TreeClient {
         Ok(Err(last))
     }
 
-    /// Waits until the server has all that its leader has.
+    /// Waits until the server has caught up with its leader.
     pub(super) async fn sync(&mut self) -> Result<(), String> {
         let path = Some(self.at(""));
         self.ask(&mut [RequestWithHeader::read(0, QueryOp::Sync { path }, false)]).await.map(|_| ())
     }
 
-    /// Watches all nodes until the connection is lost. False: the server is older than 3.6 and cannot.
+    /// Watches the whole tree for the lifetime of the connection. Returns false if the server is older than 3.6 and lacks
+    /// recursive watches.
     pub(super) async fn watch(&mut self) -> Result<bool, String> {
         let request = RequestBody::AddWatch { path: self.at(""), mode: AddMode::PersistentRecursive };
         let said = self.ask(&mut [RequestWithHeader { xid: 0, op: opcode::ADD_WATCH, request }]).await?;
@@ -169,7 +170,7 @@ impl TreeClient {
         into.extend(connection.events_at_hand().filter_map(below));
     }
 
-    /// Waits for something to happen, and says where. `None`: the connection was lost. Cancelled it loses nothing.
+    /// Waits for a watch event and returns its relative path, or `None` if the connection is lost. The wait is cancel safe.
     pub(super) async fn event(&mut self) -> Option<String> {
         let event = match &mut self.connection {
             Some(connection) => connection.event().await,

@@ -1,7 +1,7 @@
-//! `quorate zk watch`: prints changes to nodes, and moves to another server when needed.
+//! `quorate zk watch`: prints changes to nodes, and fails over to another server when needed.
 //!
-//! A watch ends with its connection. At the next server it is set again, and what changed meanwhile is found by the numbers of the
-//! transactions: a node tells which one created it, changed it, and created or deleted its last child.
+//! A watch is lost with its connection. After a reconnect it is set again, and missed changes are reconstructed from each node's
+//! czxid, mzxid and pzxid.
 
 use super::actions::{Failure, print};
 use super::connection::{ClientError, Connection, Session};
@@ -12,7 +12,7 @@ use znodes::{AddMode, OpResponse, QueryOp, Stat, WatchEventKind};
 use zookeeper_wire::client::{ReplyBody, RequestBody, RequestWithHeader};
 use zookeeper_wire::opcode;
 
-/// Nodes that are asked for at once.
+/// Maximum number of nodes per batch of requests.
 const NODES: usize = 1000;
 
 pub(super) async fn watch(reach: &ConnectionArgs, path: &str, recursive: bool) -> Result<(), Failure> {
@@ -21,14 +21,14 @@ pub(super) async fn watch(reach: &ConnectionArgs, path: &str, recursive: bool) -
     let (_, stat) = begin(&mut connection, path, recursive).await.map_err(told)?;
     let mut is_there = stat.is_some();
     if !reach.json {
-        eprintln!("watching {path}; Ctrl-C ends it");
+        eprintln!("watching {path}; press Ctrl-C to stop");
     }
     loop {
         match connection.event().await {
             Ok(event) => tell(reach, path, &mut is_there, event.event, &event.path)?,
             Err(trouble @ ClientError::Refused(_)) => return Err(told(trouble)),
             Err(ClientError::Connection(why)) => {
-                eprintln!("{why}; looking for a server that serves");
+                eprintln!("{why}; reconnecting");
                 connection = go_on(reach, path, recursive, &mut is_there, connection.seen()).await?;
                 eprintln!("watching {path} again");
             }
@@ -36,7 +36,7 @@ pub(super) async fn watch(reach: &ConnectionArgs, path: &str, recursive: bool) -
     }
 }
 
-/// Sets the watch. It tells of transactions after the one that is returned.
+/// Sets the watch, which reports transactions after the returned zxid.
 async fn begin(connection: &mut Connection, path: &str, recursive: bool) -> Result<(i64, Option<Stat>), ClientError> {
     let mode = if recursive { AddMode::PersistentRecursive } else { AddMode::Persistent };
     connection.request(opcode::ADD_WATCH, RequestBody::AddWatch { path: path.to_owned(), mode }).await?;
@@ -55,7 +55,7 @@ fn tell(reach: &ConnectionArgs, top: &str, is_there: &mut bool, event: WatchEven
     print(&show::event(event, path, reach.json))
 }
 
-/// Watches at another server, and tells what has changed since the transaction `seen`.
+/// Reconnects, sets the watch again, and prints the changes since `last_zxid`.
 async fn go_on(
     reach: &ConnectionArgs,
     path: &str,
@@ -107,7 +107,7 @@ impl UnwatchedZxidRange {
     }
 }
 
-/// What the nodes tell of these transactions.
+/// Reconstructs the events in `gap` from the nodes' stats.
 async fn changed(
     connection: &mut Connection,
     top: &str,
@@ -141,7 +141,7 @@ fn changes_of(path: &str, stat: &Stat, meanwhile: &UnwatchedZxidRange) -> Vec<(W
     let changes = [
         (WatchEventKind::Created, meanwhile.has(stat.czxid)),
         (WatchEventKind::DataChanged, meanwhile.has(stat.mzxid) && stat.mzxid != stat.czxid),
-        // Which children are gone nobody can tell.
+        // The stat does not reveal which children were deleted.
         (WatchEventKind::ChildrenChanged, meanwhile.has(stat.pzxid) && stat.pzxid != stat.czxid),
     ];
     changes.into_iter().filter(|(_, has_happened)| *has_happened).map(|(event, _)| (event, path.to_owned())).collect()

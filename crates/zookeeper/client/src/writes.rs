@@ -1,4 +1,4 @@
-//! Writes that other parts of this program make as a client.
+//! Client writes on behalf of other Quorate components.
 
 use super::actions::node;
 use super::connection::{ClientError, Connection};
@@ -8,24 +8,24 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use znodes::{CreateMode, ErrorCode, WriteOp};
 
-/// How long one server may take.
+/// Timeout per server.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How long to try in all.
+/// Overall timeout, including retries.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Sets a node's data, and creates the node if there is none, at whichever server serves. Blocks.
+/// Sets a node's data on any available server, creating the node if needed. Blocks the calling thread.
 pub fn write_node(servers: Vec<String>, path: &str, data: &str) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| format!("cannot start: {error}"))?.block_on(async {
+    runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?.block_on(async {
         let deadline = Instant::now() + LIMIT;
         loop {
-            let mut last = "there is no server".to_owned();
+            let mut last = "no servers specified".to_owned();
             for server in &servers {
                 match timeout(PATIENCE, attempt(server, path, data)).await {
                     Ok(Ok(())) => return Ok(()),
                     Ok(Err(ClientError::Refused(code))) => return Err(show::error(code).to_owned()),
                     Ok(Err(ClientError::Connection(why))) => last = why,
-                    Err(_) => last = format!("{server}: no answer within {} s", PATIENCE.as_secs()),
+                    Err(_) => last = format!("{server}: no response within {} s", PATIENCE.as_secs()),
                 }
             }
             if Instant::now() >= deadline {

@@ -11,23 +11,22 @@ use znodes::{Acl, CreateMode, EphemeralOwner, ErrorCode, OpResponse, QueryOp, St
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 use zookeeper_wire::opcode;
 
-/// So much data is read at once, if it is not that of a single node.
+/// Maximum node data read per batch, unless a single node exceeds it.
 const BYTES_MAX: i64 = 8 << 20;
 
-/// A node that is to be compared.
 pub(super) struct NodeToCompare {
-    /// Its path below the top of both trees.
+    /// The path relative to the roots of both trees.
     pub(super) path: String,
-    /// Its parent was created a moment ago: the target does not have it.
+    /// The parent was just created, so the node cannot exist on the target.
     pub(super) fresh: bool,
 }
 
-/// A node whose children are still to be looked at.
+/// A node whose children have not been visited yet.
 pub(super) struct PendingParent {
     pub(super) path: String,
-    /// How many children it has at the source.
+    /// Number of children on the source.
     pub(super) children: i32,
-    /// It was created a moment ago, or would have been: the target has none of them.
+    /// The node was just created (or would be, in a dry run), so it has no children on the target.
     pub(super) fresh: bool,
 }
 
@@ -35,11 +34,11 @@ pub(super) struct PendingParent {
 #[derive(Default)]
 pub(super) struct NodesToVisitOrDelete {
     pub(super) parents: Vec<PendingParent>,
-    /// Nodes of the target that the source does not have any more.
+    /// Target nodes that no longer exist on the source.
     pub(super) gone: Vec<String>,
 }
 
-/// A node of the source, and what the target has in its place.
+/// A source node and its counterpart on the target.
 struct NodePair {
     path: String,
     source: Stat,
@@ -80,7 +79,7 @@ impl Copier {
                 Ok((Some(source), target)) if !is_ephemeral(&source) => pairs.push_back(NodePair { path, source, target }),
                 Ok((source, target)) => {
                     self.tally.ephemeral += u64::from(source.is_some());
-                    // In the place of an ephemeral node there may be one of the target's own.
+                    // If the source node is ephemeral, the target may have an unrelated node at that path. Keep it.
                     compared.gone.extend(target.filter(|stat| source.is_none() && !is_ephemeral(stat)).map(|_| path));
                 }
             }
@@ -115,7 +114,7 @@ impl Copier {
             let wanted = match wanted {
                 Ok(wanted) => wanted,
                 Err(refusal) => {
-                    // It may have been deleted meanwhile.
+                    // The node may have been deleted concurrently.
                     if !refusal.is(ErrorCode::NoNode) {
                         self.tally.fail(&path, &unreadable("source", &refusal));
                     }
@@ -123,7 +122,7 @@ impl Copier {
                 }
             };
             if access::hides_hashes(&wanted.acl) {
-                self.tally.fail(&path, "its access list is shown without passwords; --auth says who may change it");
+                self.tally.fail(&path, "password hashes in the ACL are hidden; use --auth with an identity that has ADMIN permission");
                 continue;
             }
             match &found {
@@ -142,7 +141,7 @@ impl Copier {
             }
             let fresh = found.is_none();
             let children = found.map_or(0, |(stat, _)| stat.num_children);
-            // What the target does not have at all does not differ.
+            // A subtree that is missing on the target cannot conflict.
             if (source.num_children > 0 || children > 0) && !(fresh && self.purpose == CheckRehearseOrCopy::Check) {
                 parents.push(PendingParent { path, children: source.num_children, fresh });
             }
@@ -164,7 +163,7 @@ impl Copier {
     }
 
     fn changes(&self, path: &str, target: &Stat, wanted: NodeDataAndAcl, found: &NodeDataAndAcl) -> Vec<Write> {
-        // The root is always there. As long as nobody has written it, it may be written as if it were not.
+        // The root always exists. If it was never modified, treat it as absent.
         if self.purpose == CheckRehearseOrCopy::Check && target.mzxid == 0 && target.aversion == 0 {
             return Vec::new();
         }
@@ -180,7 +179,7 @@ impl Copier {
         writes
     }
 
-    /// Writes, or tells what would be written. Returns the nodes that are not at the target then.
+    /// Performs or reports the writes, depending on the mode. Returns the nodes that could not be created.
     async fn write(&mut self, mut writes: Vec<Write>) -> Result<Vec<String>, String> {
         let mut missing = Vec::new();
         match self.purpose {
@@ -219,7 +218,7 @@ impl Copier {
                 if refusal.is(ErrorCode::NoNode) {
                     self.put_off(write);
                 } else if refusal.is(ErrorCode::Unimplemented) && is_special(&write.op) {
-                    // A time to live needs extendedTypesEnabled at the target, a container 3.5.
+                    // TTL nodes need extendedTypesEnabled on the target, and containers need ZooKeeper 3.5.
                     self.lacks_ttl |= matches!(write.op, WriteOp::Create { mode: CreateMode::Ttl { .. }, .. });
                     make_plain(&mut write.op);
                     missing.pop();
@@ -233,7 +232,7 @@ impl Copier {
         Ok(missing)
     }
 
-    /// Has a node compared again, and its parent before it.
+    /// Schedules a node and its parent for another comparison.
     fn put_off(&mut self, write: Write) {
         self.tally.stale += u64::from(!self.changed.contains(&write.path));
         self.tally.written += 1;
@@ -244,18 +243,18 @@ impl Copier {
     }
 }
 
-/// `None`: there is no such node.
+/// Returns `None` if the node does not exist.
 fn stat(said: ServerReply, side: &str) -> Result<Option<Stat>, String> {
     match said {
         Ok(ReplyBody::Answer(OpResponse::Stat(stat))) => Ok(Some(stat)),
-        Ok(_) => Err(format!("the {side} says something else than was asked")),
+        Ok(_) => Err(format!("unexpected reply type from the {side}")),
         Err(refusal) if refusal.is(ErrorCode::NoNode) => Ok(None),
         Err(refusal) => Err(unreadable(side, &refusal)),
     }
 }
 
 fn unreadable(side: &str, refusal: &TreeRequestError) -> String {
-    format!("cannot be read at the {side}: {}", refusal.sentence())
+    format!("cannot read from the {side}: {}", refusal.sentence())
 }
 
 fn size(pair: &NodePair) -> i64 {
@@ -281,7 +280,6 @@ fn is_creation(write: &Write) -> bool {
     matches!(write.op, WriteOp::Create { .. })
 }
 
-/// Whether it creates a node that goes by itself.
 fn is_special(op: &WriteOp) -> bool {
     matches!(op, WriteOp::Create { mode: CreateMode::Container | CreateMode::Ttl { .. }, .. })
 }
@@ -295,11 +293,11 @@ fn make_plain(op: &mut WriteOp) {
 fn why(op: &WriteOp, refusal: &TreeRequestError) -> String {
     match (op, refusal) {
         (WriteOp::Create { data: Some(data), .. } | WriteOp::SetData { data: Some(data), .. }, TreeRequestError::Lost(why)) => {
-            format!("the target does not take its {} bytes of data ({why}); a larger jute.maxbuffer there may help", data.len())
+            format!("the target did not accept {} bytes of data ({why}); try raising its jute.maxbuffer", data.len())
         }
         (_, refusal) if refusal.is(ErrorCode::InvalidAcl) => {
-            "the target does not know a scheme of its access list; its servers need the same authProvider".to_owned()
+            "the target does not support a scheme in the ACL; configure the same authProvider on its servers".to_owned()
         }
-        (_, refusal) => format!("cannot be written: {}", refusal.sentence()),
+        (_, refusal) => format!("cannot write to the target: {}", refusal.sentence()),
     }
 }

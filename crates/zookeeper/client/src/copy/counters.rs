@@ -1,7 +1,7 @@
 //! Raises the target's sequence counters, so that sequential names continue from the source's numbers.
 //!
-//! A node numbers its sequential children by how many were ever created below it. Nothing sets that number, so children are created and
-//! deleted until it is reached, each pair within one transaction: nobody sees them.
+//! A sequence number is the count of children ever created under the parent, and it cannot be set directly. So a child is created
+//! and deleted repeatedly, each pair within one transaction so that readers never see it.
 
 use super::{Copier, CounterPolicy};
 use crate::actions::node;
@@ -9,15 +9,15 @@ use bytes::Bytes;
 use znodes::{CreateMode, MultiOpResult, OpResponse, Stat, WriteOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 
-/// Of a request, so that any server takes it and soon answers.
+/// Maximum request size, small enough for any server to accept and process quickly.
 const BYTES_MAX: usize = 64 << 10;
-/// Beside its path an operation takes about so many bytes.
+/// Approximate size of an operation, excluding its path.
 const OP_BYTES: usize = 80;
-/// Transactions that are asked for at once.
+/// Maximum number of pipelined transactions.
 const CALLS_MAX: usize = 8;
 const NAME: &str = "quorate-copy";
 
-/// A node whose count is behind.
+/// A target node whose sequence counter lags the source's.
 pub(super) struct LaggingCounter {
     path: String,
     by: u32,
@@ -29,7 +29,7 @@ impl Copier {
         match self.counting {
             CounterPolicy::Leave => None,
             CounterPolicy::Find => {
-                // There has to be another pass.
+                // Force another pass.
                 (self.tally.written, self.tally.stale) = (self.tally.written + 1, self.tally.stale + 1);
                 None
             }
@@ -53,7 +53,7 @@ impl Copier {
                 }
                 let said = self.target.ask(&mut calls).await?;
                 if let Some(why) = said.iter().find_map(refusal) {
-                    self.tally.fail(&path, &format!("its sequential names count from a lower number than at the source: {why}"));
+                    self.tally.fail(&path, &format!("cannot raise the sequence counter to the source's value: {why}"));
                     break;
                 }
                 self.tally.show_progress();
@@ -63,7 +63,8 @@ impl Copier {
     }
 }
 
-/// How many children were ever created below a node. The reported `cversion` counts deletions, too (Java: `DataNode.copyStat`).
+/// Returns the number of children ever created under a node. The reported `cversion` also counts deletions (Java:
+/// `DataNode.copyStat`).
 fn creations(stat: &Stat) -> u32 {
     stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }

@@ -5,31 +5,31 @@ use clap::{Args, ValueEnum};
 
 #[derive(Args, Clone, Debug)]
 pub struct CopyArgs {
-    /// The tree to copy: servers of an ensemble, and a node if it is not all: HOST:PORT[,HOST:PORT...][/PATH]
+    /// Source ensemble and optional subtree: HOST:PORT[,HOST:PORT...][/PATH]
     #[arg(value_parser = ConnectString::parse)]
     pub from: ConnectString,
-    /// Where it goes, likewise
+    /// Target ensemble and optional subtree, in the same format
     #[arg(value_parser = ConnectString::parse)]
     pub to: ConnectString,
-    /// Replace nodes that are there already and differ
+    /// Overwrite the data and ACLs of target nodes that differ from the source
     #[arg(long)]
     pub(crate) overwrite: bool,
-    /// Delete nodes that are only there
+    /// Permanently delete target nodes that do not exist on the source
     #[arg(long)]
     pub delete: bool,
-    /// Go on copying what changes until Ctrl-C
+    /// Keep copying changes until Ctrl-C
     #[arg(long, conflicts_with = "dry_run")]
     pub follow: bool,
-    /// Copy the nodes' quotas, too
+    /// Also copy quotas
     #[arg(long)]
     pub(crate) quotas: bool,
-    /// Let sequential names count anew, and not from where they are
+    /// Do not raise the target's sequence counters to the source's values
     #[arg(long)]
     pub(crate) no_counters: bool,
-    /// Print what would be done, and write nothing
+    /// Print the changes without writing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Speak no TLS to this side, only to the other one
+    /// Connect to this side without TLS
     #[arg(long, value_name = "SIDE", help_heading = "TLS")]
     pub plain: Option<CopySide>,
 }

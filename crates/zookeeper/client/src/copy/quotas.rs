@@ -1,4 +1,4 @@
-//! The quotas of the nodes that were copied.
+//! Copies the quotas of the copied nodes.
 
 use super::Copier;
 use crate::actions::Failure;
@@ -6,7 +6,7 @@ use crate::connection::ClientError;
 use crate::quota;
 
 impl Copier {
-    /// To be called when all is copied: a quota would refuse nodes that are still to come.
+    /// Call this last, because a quota could reject nodes that are still to be copied.
     pub(super) async fn copy_quotas(&mut self) -> Result<(), String> {
         let told = |path: &str, trouble: ClientError| Failure::Trouble(trouble, format!("the quota of {path}")).sentence();
         let top = self.source.at("");

@@ -1,4 +1,4 @@
-//! The statistics of a copy, and their output for people and for programs.
+//! Copy statistics, with text and JSON output.
 
 use crate::actions;
 use cli::units::size;
@@ -8,7 +8,7 @@ use std::io::IsTerminal;
 use std::time::Instant;
 use znodes::WriteOp;
 
-/// So many nodes are named, and the others counted.
+/// Maximum number of example paths per category.
 const NAMED_MAX: usize = 10;
 
 /// Nodes to report: their count, and the first few names.
@@ -26,21 +26,21 @@ impl NodeCountWithExamples {
         }
     }
 
-    /// Their names, each behind `before`.
+    /// Formats the examples, each preceded by `separator`.
     fn text(&self, before: &str) -> String {
         let others = self.count - self.first.len();
         let last = if others > 0 { format!("{before}and {others} more") } else { String::new() };
         self.first.iter().map(|name| format!("{before}{name}")).collect::<String>() + &last
     }
 
-    /// In one line, behind how many they are.
+    /// Formats the count and the examples on one line.
     fn line(&self, one: &str, many: &str) -> String {
         let names = self.text(", ");
         format!("{} {}: {}", self.count, if self.count == 1 { one } else { many }, names.trim_start_matches(", "))
     }
 }
 
-/// The path of the top is empty.
+/// The relative path of the root is empty.
 fn shown(path: &str) -> &str {
     if path.is_empty() { "/" } else { path }
 }
@@ -52,14 +52,14 @@ pub(super) struct CopyProgress {
     progress: ProgressBar,
     pub(super) follows: bool,
 
-    // Of the whole run.
+    // Totals for the whole run.
     created: u64,
     bytes: u64,
     changed: u64,
     deleted: u64,
     pub(super) quotas: u64,
 
-    // Of the last pass.
+    // Counts for the latest pass.
     pub(super) compared: u64,
     pub(super) ephemeral: u64,
     /// Nodes that were written.
@@ -82,7 +82,7 @@ impl CopyProgress {
             json,
             began: Instant::now(),
             pass_began: Instant::now(),
-            progress: progress.with_style(ProgressStyle::with_template("{spinner} {msg}").expect("it is well formed")),
+            progress: progress.with_style(ProgressStyle::with_template("{spinner} {msg}").expect("valid progress template")),
             follows: false,
             created: 0,
             bytes: 0,
@@ -100,7 +100,7 @@ impl CopyProgress {
         }
     }
 
-    /// What the last pass has found does not count any more.
+    /// Resets the per-pass counts.
     pub(super) fn begin_pass(&mut self) {
         self.pass_began = Instant::now();
         (self.compared, self.ephemeral, self.written, self.stale) = (0, 0, 0, 0);
@@ -126,14 +126,14 @@ impl CopyProgress {
                 self.changed += 1;
                 path
             }
-            _ => unreachable!("a copy writes nothing else"),
+            _ => unreachable!("copy issues no other write type"),
         };
         if is_old {
             self.differing.add(path);
         }
     }
 
-    /// Tells what would be written.
+    /// Counts and prints a write in a dry run.
     pub(super) fn rehearse(&mut self, op: &WriteOp) -> Result<(), String> {
         self.wrote(op, false);
         let (verb, path) = match op {
@@ -141,13 +141,13 @@ impl CopyProgress {
             WriteOp::SetData { path, .. } => ("set", path),
             WriteOp::SetAcl { path, .. } => ("acl", path),
             WriteOp::Delete { path, .. } => ("delete", path),
-            _ => unreachable!("a copy writes nothing else"),
+            _ => unreachable!("copy issues no other write type"),
         };
         let line = if self.json { format!("{}\n", json!({ "would": verb, "path": path })) } else { format!("{verb:6} {path}\n") };
         actions::print(&line).map_err(actions::Failure::sentence)
     }
 
-    /// A node that is at the target already differs.
+    /// Records an existing target node that differs from the source.
     pub(super) fn differ(&mut self, path: &str) {
         self.differing.add(shown(path));
     }
@@ -162,45 +162,45 @@ impl CopyProgress {
         self.only_there.add(path);
     }
 
-    /// A node was not copied.
+    /// Records a node that could not be copied.
     pub(super) fn fail(&mut self, path: &str, why: &str) {
         self.failed.add(format!("{}: {why}", shown(path)));
     }
 
-    /// An error if the target has other nodes than the source in the place of some.
+    /// Fails if any existing target node differs from the source.
     pub(super) fn conflict(&self) -> Result<(), String> {
         if self.differing.count == 0 {
             return Ok(());
         }
         Err(format!(
-            "nothing was copied, since the target has other data or another access list for {}\n--overwrite replaces them",
+            "nothing was copied because the target has different data or ACLs for {}\nuse --overwrite to replace them",
             self.differing.line("node", "nodes")
         ))
     }
 
     pub(super) fn differences(&self) -> String {
-        format!("there are still differences, at the end in {}", self.differing.line("node", "nodes"))
+        format!("differences remain in {}", self.differing.line("node", "nodes"))
     }
 
     pub(super) fn follow(&mut self) {
         self.follows = true;
-        self.progress.suspend(|| eprintln!("copied {} nodes; copying what changes, until Ctrl-C", self.created));
+        self.progress.suspend(|| eprintln!("copied {} nodes; following changes until Ctrl-C", self.created));
     }
 
     pub(super) fn show_progress(&self) {
         let speed = self.compared as f64 / self.pass_began.elapsed().as_secs_f64().max(0.001);
         let state =
-            format!("{} nodes compared, {} copied ({}), {speed:.0} a second", self.compared, self.created, size(self.bytes));
+            format!("{} nodes compared, {} copied ({}), {speed:.0} per second", self.compared, self.created, size(self.bytes));
         self.progress.set_message(state);
         self.progress.tick();
     }
 
     pub(super) fn broken_off(&self) -> String {
         self.progress.finish_and_clear();
-        format!("broken off after {} nodes were copied; run it again to copy the others", self.created)
+        format!("interrupted after copying {} nodes; rerun the command to copy the rest", self.created)
     }
 
-    /// What was done, or would be.
+    /// Formats the final report.
     pub(super) fn summary(&self, rehearsed: bool) -> String {
         self.progress.finish_and_clear();
         if self.json {
@@ -216,7 +216,7 @@ impl CopyProgress {
             let done =
                 format!("created {created} ({}), changed {changed}, deleted {deleted} in {seconds:.1} s", size(self.bytes));
             let same = if self.failed.count == 0 {
-                format!("; all {compared} nodes were compared and are the same")
+                format!("; all {compared} nodes match")
             } else {
                 String::new()
             };
@@ -226,14 +226,14 @@ impl CopyProgress {
             text += &format!("quotas: {}\n", self.quotas);
         }
         if self.ephemeral > 0 {
-            text += &format!("left out: {}, ephemeral: clients create them again\n", nodes(self.ephemeral));
+            text += &format!("skipped {} (ephemeral; clients recreate them)\n", nodes(self.ephemeral));
         }
         if self.other_kind.count > 0 {
             let nodes = self.other_kind.line("node", "nodes");
-            text += &format!("of another kind at the target (persistent, container, or with a time to live): {nodes}\n");
+            text += &format!("different node type on the target (persistent, container or TTL): {nodes}\n");
         }
         if self.only_there.count > 0 {
-            text += &format!("only at the target, where --delete deletes them: {}\n", self.only_there.line("node", "nodes"));
+            text += &format!("only on the target (use --delete to remove): {}\n", self.only_there.line("node", "nodes"));
         }
         text
     }
@@ -254,12 +254,12 @@ impl CopyProgress {
         })
     }
 
-    /// An error if some nodes were not copied.
+    /// Fails if any node could not be copied.
     pub(super) fn failed(&self) -> Result<(), String> {
         match self.failed.count {
             0 => Ok(()),
-            1 => Err(format!("1 node was not copied, nor what is below it{}", self.failed.text("\n  "))),
-            count => Err(format!("{count} nodes were not copied, nor what is below them{}", self.failed.text("\n  "))),
+            1 => Err(format!("failed to copy 1 node and its descendants{}", self.failed.text("\n  "))),
+            count => Err(format!("failed to copy {count} nodes and their descendants{}", self.failed.text("\n  "))),
         }
     }
 }

@@ -8,16 +8,16 @@ use tokio::try_join;
 use znodes::{ErrorCode, OpResponse, QueryOp, WriteOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 
-/// Nodes that are compared at once.
+/// Maximum number of nodes per batch.
 const NODES: usize = 1000;
-/// Names that are asked for at once, if they are not the children of a single node.
+/// Maximum number of child names listed per batch, unless a single node has more.
 const NAMES: usize = 20_000;
-/// How often changes are looked for that came while others were copied.
+/// Maximum number of catch-up rounds for changes made during the copy.
 const ROUNDS: usize = 10;
 
 /// A pending step of the walk. The next step is last in the list.
 enum WalkStep {
-    /// Ask for the children of a node.
+    /// List the children of a node.
     List(PendingParent),
     /// Compare these children of a node.
     Compare { parent: String, names: vec::IntoIter<String>, fresh: bool },
@@ -43,7 +43,7 @@ impl Copier {
         Ok(())
     }
 
-    /// The children of these nodes. What only the target has is dealt with at once.
+    /// Lists the children of `parents`. Children that exist only on the target are handled immediately.
     async fn list(&mut self, parents: Vec<PendingParent>) -> Result<Vec<WalkStep>, String> {
         let ask = |path| RequestWithHeader::read(0, QueryOp::GetChildren { path }, false);
         let mut here: Vec<RequestWithHeader> = parents.iter().map(|parent| ask(self.source.at(&parent.path))).collect();
@@ -59,7 +59,7 @@ impl Copier {
             let names = match here {
                 Ok(ReplyBody::Answer(OpResponse::Children { children, .. })) => children,
                 Err(refusal) if !refusal.is(ErrorCode::NoNode) => {
-                    self.tally.fail(&path, &format!("its children cannot be listed at the source: {}", refusal.sentence()));
+                    self.tally.fail(&path, &format!("cannot list children on the source: {}", refusal.sentence()));
                     continue;
                 }
                 _ => continue,
@@ -76,12 +76,12 @@ impl Copier {
         Ok(steps)
     }
 
-    /// `/zookeeper` is each ensemble's own.
+    /// `/zookeeper` is internal to each ensemble.
     fn is_apart(&self, path: &str) -> bool {
         path == "/zookeeper" && (self.source.chroot().is_empty() || self.target.chroot().is_empty())
     }
 
-    /// Deletes or names nodes that only the target has. Ephemeral ones are its clients' own.
+    /// Deletes or reports nodes that exist only on the target. Skips ephemeral nodes, which belong to the target's clients.
     async fn attend(&mut self, only_there: Vec<String>) -> Result<(), String> {
         if self.purpose == CheckRehearseOrCopy::Check || only_there.is_empty() {
             return Ok(());
@@ -106,7 +106,7 @@ impl Copier {
         Ok(())
     }
 
-    /// Deletes nodes of the target, the last one first. Those with ephemeral nodes below them stay.
+    /// Deletes target nodes in reverse order. Nodes with ephemeral descendants remain.
     async fn delete(&mut self, paths: Vec<String>, is_old: bool) -> Result<(), String> {
         for paths in paths.rchunks(NODES) {
             let ops: Vec<WriteOp> = paths.iter().rev().map(|path| WriteOp::Delete { path: path.clone(), version: -1 }).collect();
@@ -121,8 +121,8 @@ impl Copier {
                     Ok(_) => self.tally.wrote(op, is_old),
                     Err(refusal) if refusal.is(ErrorCode::NoNode) || refusal.is(ErrorCode::NotEmpty) => {}
                     Err(refusal) => {
-                        let WriteOp::Delete { path, .. } = op else { unreachable!("all of them delete") };
-                        self.tally.fail(path, &format!("cannot be deleted: {}", refusal.sentence()));
+                        let WriteOp::Delete { path, .. } = op else { unreachable!("all ops are deletes") };
+                        self.tally.fail(path, &format!("cannot delete from the target: {}", refusal.sentence()));
                     }
                 }
             }
@@ -130,10 +130,10 @@ impl Copier {
         Ok(())
     }
 
-    /// Compares what has changed since it was compared.
+    /// Recompares the nodes that changed since their last comparison.
     pub(super) async fn catch_up(&mut self) -> Result<(), String> {
         for _ in 0..ROUNDS {
-            // Events come before the answer to whatever is asked after them.
+            // Watch events arrive before the reply to any later request.
             self.source.sync().await?;
             self.listen();
             self.changed.append(&mut self.again);
@@ -143,7 +143,7 @@ impl Copier {
             if self.changed.is_empty() {
                 break;
             }
-            // Parents come before their children.
+            // Parents sort before their children.
             let mut paths = mem::take(&mut self.changed).into_iter();
             let mut gone = Vec::new();
             loop {
@@ -162,7 +162,7 @@ impl Copier {
     }
 }
 
-/// Nodes whose children are to be listed next, if that is what comes next.
+/// Pops the next batch of parents to list. It is empty unless the next step is a `List`.
 fn next_parents(steps: &mut Vec<WalkStep>) -> Vec<PendingParent> {
     let mut parents = Vec::new();
     let mut names = 0;
@@ -176,7 +176,7 @@ fn next_parents(steps: &mut Vec<WalkStep>) -> Vec<PendingParent> {
     parents
 }
 
-/// Children that are to be compared next. There may be none, and still parents to be listed.
+/// Pops the next batch of children to compare. It may be empty even if parents remain to be listed.
 fn next_visits(steps: &mut Vec<WalkStep>) -> Vec<NodeToCompare> {
     let mut visits = Vec::new();
     while let Some(WalkStep::Compare { parent, names, fresh }) = steps.last_mut() {

@@ -16,24 +16,24 @@ pub(super) fn acl(text: &str) -> Result<AccessList, String> {
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum AclAction {
-    /// Print who may do what, an entry a line
+    /// Print a node's ACL, one entry per line
     Get {
-        /// The node
+        /// Node path
         #[arg(value_parser = path)]
         path: String,
     },
-    /// Say who may do what. What is not said is forbidden
+    /// Replace a node's ACL. Permissions that are not listed are revoked
     Set {
-        /// The node
+        /// Node path
         #[arg(value_parser = path)]
         path: String,
-        /// Entries as `acl get` prints them, such as world:anyone:r. The letters mean create, delete, read, write, administer
+        /// ACL entries as printed by `acl get`, such as world:anyone:r. The letters cdrwa mean create, delete, read, write, admin
         #[arg(value_name = "SCHEME:ID:PERMISSIONS", required = true, value_parser = acl)]
         acl: Vec<AccessList>,
-        /// For all nodes below it, too
+        /// Also apply to all descendants
         #[arg(short = 'R', long, conflicts_with = "version")]
         recursive: bool,
-        /// Only if the list has this version (aclVersion)
+        /// Fail unless the node has this ACL version (aclVersion)
         #[arg(long, default_value_t = -1, hide_default_value = true, allow_negative_numbers = true)]
         version: i32,
     },
@@ -41,35 +41,35 @@ pub enum AclAction {
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum QuotaAction {
-    /// Print quotas, and what is used
+    /// Print quotas and current usage
     List {
-        /// Of this node and those below it
+        /// Root of the subtree to list
         #[arg(default_value = "/", value_parser = path)]
         path: String,
     },
-    /// Limit a node and all below it. Limits that are not named stay
+    /// Set limits on a subtree. Unspecified limits are unchanged
     Set {
-        /// The node
+        /// Node path
         #[arg(value_parser = path)]
         path: String,
         #[command(flatten)]
         limits: QuotaLimits,
     },
-    /// Lift limits, or the whole quota if none is named
+    /// Remove the specified limits, or the entire quota if none is specified
     Delete {
-        /// The node
+        /// Node path
         #[arg(value_parser = path)]
         path: String,
-        /// That of nodes
+        /// Remove the soft node count limit
         #[arg(short = 'n', long)]
         count: bool,
-        /// That of bytes
+        /// Remove the soft byte limit
         #[arg(short = 'b', long)]
         bytes: bool,
-        /// The hard one of nodes
+        /// Remove the hard node count limit
         #[arg(short = 'N', long)]
         hard_count: bool,
-        /// The hard one of bytes
+        /// Remove the hard byte limit
         #[arg(short = 'B', long)]
         hard_bytes: bool,
     },
@@ -78,16 +78,16 @@ pub enum QuotaAction {
 #[derive(Args, Clone, Debug)]
 #[group(required = true, multiple = true)]
 pub struct QuotaLimits {
-    /// So many nodes, itself among them. The servers log what is above
+    /// Soft limit on the node count, including the node itself. Violations are only logged
     #[arg(short = 'n', long, value_name = "NODES", value_parser = clap::value_parser!(i64).range(1..))]
     count: Option<i64>,
-    /// So many bytes of data. The servers log what is above
+    /// Soft limit on the data size. Violations are only logged
     #[arg(short = 'b', long, value_name = "BYTES", value_parser = clap::value_parser!(i64).range(0..))]
     bytes: Option<i64>,
-    /// Refuse more nodes than these, if the servers have enforceQuota=true
+    /// Hard limit on the node count (requires enforceQuota=true on the servers)
     #[arg(short = 'N', long, value_name = "NODES", value_parser = clap::value_parser!(i64).range(1..))]
     hard_count: Option<i64>,
-    /// Refuse more data than this, if the servers have enforceQuota=true
+    /// Hard limit on the data size (requires enforceQuota=true on the servers)
     #[arg(short = 'B', long, value_name = "BYTES", value_parser = clap::value_parser!(i64).range(0..))]
     hard_bytes: Option<i64>,
 }
@@ -105,13 +105,13 @@ impl QuotaLimits {
 
 #[derive(Args, Clone, Debug)]
 pub struct ConfigArgs {
-    /// Only what clients need: the version and the servers' addresses
+    /// Print only the version and the client addresses
     #[arg(short, long)]
     pub clients: bool,
-    /// Go on and print each new list
+    /// Keep running and print each new configuration
     #[arg(short, long)]
     pub watch: bool,
-    /// Print what is known of it beside its data
+    /// Also print the config node's metadata
     #[arg(short, long, conflicts_with = "watch")]
     pub stat: bool,
 }
@@ -119,27 +119,27 @@ pub struct ConfigArgs {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["add", "remove", "members", "file"]))]
 pub struct ReconfigArgs {
-    /// Servers that join, or have new addresses: server.ID=HOST:PORT:PORT;CLIENT_PORT
+    /// Servers to add or update: server.ID=HOST:PORT:PORT;CLIENT_PORT
     #[arg(long, value_name = "SERVER,...", conflicts_with_all = ["members", "file"])]
     pub add: Vec<String>,
-    /// Numbers of servers that leave
+    /// IDs of the servers to remove
     #[arg(long, value_name = "ID,...", conflicts_with_all = ["members", "file"])]
     pub remove: Vec<String>,
-    /// All servers, in place of the present list
+    /// Replace the entire membership with these servers
     #[arg(long, value_name = "SERVER,...", conflicts_with = "file")]
     pub members: Vec<String>,
-    /// The same, from a file with the lines server.ID=...
+    /// Like --members, but read server.ID=... lines from a file
     #[arg(long)]
     pub file: Option<PathBuf>,
-    /// Only if the present list has this version, as `config` prints it
+    /// Fail unless the current configuration has this version, as printed by `config`
     #[arg(short = 'v', long, value_name = "HEXADECIMAL")]
     pub version: Option<String>,
-    /// Print what is known of the new list beside its data
+    /// Also print the config node's metadata
     #[arg(short, long)]
     pub stat: bool,
 }
 
-/// A part of `multi`.
+/// One operation of `multi`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum MultiOperation {
     /// Create a node
@@ -159,7 +159,7 @@ pub enum MultiOperation {
         #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
         version: i32,
     },
-    /// Do all this only if the node is there, and its data has this version
+    /// Abort unless the node exists and has this data version
     Check {
         #[arg(value_parser = path)]
         path: String,
@@ -183,7 +183,7 @@ pub(crate) fn operation(text: &str) -> Result<MultiOperation, String> {
     })?;
     match &line.operation {
         MultiOperation::Create(CreateArgs { parents: true, .. }) => {
-            Err("--parents is not for a part of several operations".to_owned())
+            Err("--parents is not supported in multi".to_owned())
         }
         _ => Ok(line.operation),
     }
@@ -200,7 +200,7 @@ mod tests {
         );
         assert!(matches!(operation("check /a --version 3"), Ok(MultiOperation::Check { version: 3, .. })));
         for (wrong, told) in
-            [("", "expected create"), ("get /a", "'get'"), ("rm a", "begins with /"), ("create /a/b -p", "--parents")]
+            [("", "expected create"), ("get /a", "'get'"), ("rm a", "must start with /"), ("create /a/b -p", "--parents")]
         {
             let why = operation(wrong).expect_err(wrong);
             assert!(why.contains(told), "{wrong}: {why}");

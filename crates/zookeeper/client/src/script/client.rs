@@ -1,4 +1,4 @@
-//! A client that stays the same whichever server it is connected to: its session, its identities and its watches go with it.
+//! A client that keeps its session, credentials and watches across reconnects.
 
 use super::watches::Watches;
 use super::{Failure, say, show};
@@ -12,10 +12,10 @@ use std::time::Duration;
 use zookeeper_wire::client::RequestBody;
 use zookeeper_wire::opcode;
 
-/// How long to look for a server that serves.
+/// Timeout for finding an available server.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What Java says when a connection is lost.
+/// Java's message for a lost connection.
 const LOST: &str = "KeeperErrorCode = ConnectionLoss";
 
 pub(super) struct Client {
@@ -50,7 +50,7 @@ impl Client {
         }
     }
 
-    /// A path as the servers know it.
+    /// Prepends the chroot.
     pub(super) fn whole(&self, path: &str) -> String {
         if path == "/" && !self.place.chroot.is_empty() {
             self.place.chroot.clone()
@@ -59,7 +59,7 @@ impl Client {
         }
     }
 
-    /// A path as this client sees it.
+    /// Strips the chroot.
     pub(super) fn seen_as<'a>(&self, path: &'a str) -> &'a str {
         match path.strip_prefix(&self.place.chroot).unwrap_or(path) {
             "" => "/",
@@ -67,7 +67,7 @@ impl Client {
         }
     }
 
-    /// The connection, which is made if there is none. `path` is what it is needed for.
+    /// Returns the connection, connecting first if needed. `path` is only used in the error message.
     pub(super) async fn connection(&mut self, path: &str) -> Result<&mut Connection, Failure> {
         if self.connection.is_none() {
             let connection = self.reconnect().await.map_err(|why| Failure::new(format!("{LOST} for {path}: {why}")))?;
@@ -75,7 +75,7 @@ impl Client {
             self.connection = Some(connection);
             self.tell("SyncConnected")?;
         }
-        Ok(self.connection.as_mut().expect("made above"))
+        Ok(self.connection.as_mut().expect("connected above"))
     }
 
     async fn reconnect(&mut self) -> Result<Connection, String> {
@@ -84,18 +84,18 @@ impl Client {
         } else {
             match connect_after(&self.reach, SESSION, &self.session, self.seen).await {
                 Ok(connection) => connection,
-                // It may have expired.
+                // The session may have expired.
                 Err(_) => connect(&self.reach).await?,
             }
         };
         if let Some(renewal) = self.watches.renewal(self.seen) {
             let renewed = connection.request(opcode::SET_WATCHES2, RequestBody::SetWatches(renewal)).await;
-            renewed.map_err(|_| "the watches cannot be set again".to_owned())?;
+            renewed.map_err(|_| "cannot restore watches after reconnecting".to_owned())?;
         }
         Ok(connection)
     }
 
-    /// Prints the next event. Without a connection there is none.
+    /// Waits for the next event and prints it. Never completes while disconnected.
     pub(super) async fn event(&mut self) -> Result<(), Failure> {
         let event = match &mut self.connection {
             Some(connection) => connection.event().await,
@@ -105,14 +105,14 @@ impl Client {
             Ok(event) => self.print(&event),
             Err(_) => {
                 self.lose()?;
-                // The next command tells if no server serves.
+                // If no server is available, the next command reports it.
                 let _ = self.connection("/").await;
                 Ok(())
             }
         }
     }
 
-    /// Prints the events that came with an answer.
+    /// Prints the events received while waiting for a reply.
     pub(super) fn print_events(&mut self) -> Result<(), Failure> {
         let events: Vec<WatchNotification> =
             self.connection.as_mut().map(|connection| connection.events_at_hand().collect()).unwrap_or_default();
@@ -136,7 +136,7 @@ impl Client {
         Ok(())
     }
 
-    /// In Java's words. After a lost connection the next command finds another server.
+    /// Converts an error to Java's message. After a connection loss, the next command reconnects.
     pub(super) fn failure(&mut self, trouble: ClientError, path: &str) -> Failure {
         match trouble {
             ClientError::Refused(code) => Failure::new(show::error(code, path)),
@@ -147,7 +147,7 @@ impl Client {
         }
     }
 
-    /// Says who this client is, to each server.
+    /// Authenticates, and saves the credentials for reconnects.
     pub(super) async fn authenticate(&mut self, scheme: &str, credentials: &str) -> Result<(), Failure> {
         let connection = self.connection("/").await?;
         let done = connection.authenticate(scheme, Some(credentials.to_owned().into())).await;
@@ -156,7 +156,7 @@ impl Client {
         Ok(())
     }
 
-    /// Ends the session.
+    /// Closes the session.
     pub(super) async fn close(&mut self) {
         if let Some(connection) = self.connection.take() {
             connection.close().await;

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 /// The syntax of a supported command.
 struct CommandSyntax {
     name: &'static str,
-    /// Its options, which stand anywhere; a colon follows those that have a value.
+    /// Options, which may appear in any position. A trailing colon marks one that takes a value.
     options: &'static [&'static str],
-    /// How many words it takes, at least and at most.
+    /// Minimum and maximum number of positional arguments.
     words: (usize, usize),
     usage: &'static str,
 }
@@ -64,9 +64,9 @@ const KNOWN: [CommandSyntax; 29] = [
     known("whoami", &[], (0, 0), "whoami "),
 ];
 
-/// Those whose first word is no path.
+/// Commands whose first argument is not validated as a path.
 const WITHOUT_PATH: [&str; 5] = ["addauth", "connect", "listquota", "printwatches", "redo"];
-/// Those of whose options only one may be given.
+/// Commands whose options are mutually exclusive.
 const ONE_OPTION: [&str; 2] = ["delquota", "setquota"];
 
 /// A parsed command.
@@ -112,7 +112,7 @@ impl Command {
         }
     }
 
-    /// Whether it ends the session.
+    /// Whether the command closes the session.
     pub(super) fn is_end(&self) -> bool {
         matches!(self.name, "quit" | "close")
     }
@@ -129,21 +129,20 @@ impl Command {
         self.options.get(option).map(String::as_str)
     }
 
-    /// An option's number, or `otherwise`.
+    /// Parses an option's value as a number. Returns `default` if the option is absent.
     pub(super) fn number<T: std::str::FromStr>(&self, option: &str, otherwise: T) -> Result<T, Failure> {
         match self.value(option) {
             None => Ok(otherwise),
-            Some(text) => text.parse().map_err(|_| Failure::new(format!("-{option} {text} should be a whole number"))),
+            Some(text) => text.parse().map_err(|_| Failure::new(format!("invalid value for -{option}: {text} is not an integer"))),
         }
     }
 
-    /// What it should look like.
     pub(super) fn usage(&self) -> &'static str {
         KNOWN.iter().find(|known| known.name == self.name).map_or("", |known| known.usage)
     }
 }
 
-/// The options that a word stands for: one by its name, or several by their letters. `None`: it is none.
+/// Parses `word` as one option name or several combined letters. Returns `None` for a positional argument.
 fn options_in(word: &str, known: &CommandSyntax) -> Option<Result<Vec<&'static str>, Failure>> {
     let name = word.strip_prefix('-').filter(|name| !name.is_empty() && !name.starts_with(|c: char| c.is_ascii_digit()))?;
     let find = |name: &str| known.options.iter().copied().find(|option| option.trim_end_matches(':') == name);
@@ -154,14 +153,14 @@ fn options_in(word: &str, known: &CommandSyntax) -> Option<Result<Vec<&'static s
     Some(letters.ok_or_else(|| Failure::new(format!("Unrecognized option: {word}; expected {}", known.usage))))
 }
 
-/// All that there is.
+/// Returns the usage text of all commands.
 pub(super) fn usage() -> String {
     let lines: String = KNOWN.iter().map(|known| format!("\t{}\n", known.usage)).collect();
     format!("ZooKeeper -server host:port cmd args\n{lines}")
 }
 
-/// Splits at blanks. A word that begins with a quotation mark of either kind goes on to the next one; elsewhere they are letters, as in `{"a":1}` (Java:
-/// `ZooKeeperMain.MyCommandOptions`).
+/// Splits a line at whitespace. A word that starts with a single or double quote extends to the matching quote. Elsewhere quotes
+/// are literal, as in `{"a":1}` (Java: `ZooKeeperMain.MyCommandOptions`).
 pub(crate) fn words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
@@ -169,7 +168,7 @@ pub(crate) fn words(line: &str) -> Vec<String> {
         let is_mark = matches!(first, '"' | '\'');
         let (word, after) = match rest[first.len_utf8()..].split_once(first) {
             Some((quoted, after)) if is_mark => (Some(quoted), after),
-            // One that is not closed is passed over.
+            // Skip an unmatched quote.
             _ if is_mark => (None, &rest[1..]),
             _ => {
                 let (word, after) = rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len()));
@@ -200,13 +199,13 @@ mod tests {
 
     #[test]
     fn options_stand_anywhere() {
-        let command = parse("set /a 'two words' -s -v 3").expect("it is well formed");
+        let command = parse("set /a 'two words' -s -v 3").expect("valid command");
         assert_eq!((command.path(), command.words[1].as_str()), ("/a", "two words"));
         assert_eq!((command.has("s"), command.number("v", -1)), (true, Ok(3)));
-        let command = parse("reconfig -remove 1,2 -sv 1f").expect("it is well formed");
+        let command = parse("reconfig -remove 1,2 -sv 1f").expect("valid command");
         assert_eq!((command.has("s"), command.value("v"), command.value("remove")), (true, Some("1f"), Some("1,2")));
-        // A number below zero is data.
-        assert_eq!(parse("set /a -1").expect("it is well formed").words[1], "-1");
+        // A negative number is not an option.
+        assert_eq!(parse("set /a -1").expect("valid command").words[1], "-1");
     }
 
     #[test]

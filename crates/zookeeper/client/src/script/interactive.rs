@@ -1,4 +1,4 @@
-//! Commands from standard input, a line each, over one session; and events while there are none.
+//! Runs commands from standard input, one per line, in one session. Prints watch events while idle.
 
 use super::client::Client;
 use super::command::{Command, words};
@@ -7,7 +7,7 @@ use std::io::{BufRead, IsTerminal};
 use std::process::ExitCode;
 use tokio::sync::mpsc;
 
-/// `history` shows so many commands before the present one.
+/// Number of earlier commands that `history` prints.
 const SHOWN: usize = 10;
 
 pub(super) async fn converse(mut client: Client) -> Result<ExitCode, Failure> {
@@ -50,7 +50,7 @@ pub(super) async fn converse(mut client: Client) -> Result<ExitCode, Failure> {
             Ok(command) if command.name == "history" => say(&shown(&history)),
             Ok(command) => {
                 let done = perform::perform(&mut client, &command).await;
-                // Events come before the answer that shows what they tell of.
+                // Print events before the reply that reflects their changes.
                 client.print_events()?;
                 done.and_then(|told| told.tell())
             }
@@ -68,7 +68,7 @@ pub(super) async fn converse(mut client: Client) -> Result<ExitCode, Failure> {
     Ok(last)
 }
 
-/// The lines of standard input, which only a thread of its own can wait for.
+/// Reads standard input on a dedicated thread, because the reads block.
 fn lines() -> mpsc::Receiver<std::io::Result<String>> {
     let (tell, told) = mpsc::channel(1);
     std::thread::spawn(move || {

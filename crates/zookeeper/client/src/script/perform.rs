@@ -15,7 +15,7 @@ use znodes::{Acl, AddMode, CreateMode, ErrorCode, OpResponse, QueryOp, Stat, Wat
 use zookeeper_wire::client::{ReplyBody, RequestBody};
 use zookeeper_wire::opcode;
 
-/// The output of a command. Java prints some of it on standard error, though nothing went wrong.
+/// The output of a command. Java prints part of it to standard error, even on success.
 #[derive(Default)]
 pub(super) struct CommandOutput {
     pub(super) text: String,
@@ -36,9 +36,9 @@ impl CommandOutput {
 }
 
 pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<CommandOutput, Failure> {
-    // What needs no server.
+    // Commands that are handled before connecting.
     match command.name {
-        // Each command has its own history, unless it comes from standard input.
+        // A single command has no history. The interactive loop handles these itself.
         "history" => return Ok(CommandOutput::new("0 - null\n".to_owned())),
         "redo" => return Err(Failure::new("Command index out of range")),
         "version" => {
@@ -65,7 +65,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         "delquota" | "listquota" | "setquota" => return quotas::perform(client, command).await,
         _ => {}
     }
-    // Java names no node when the list of servers is not changed.
+    // Java's reconfig errors include no path.
     let shown = if command.name == "reconfig" { "" } else { command.path() };
     let path = client.whole(shown);
     let connection = client.connection(shown).await?;
@@ -171,7 +171,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             let told = client.watches.remove(&path, which).into_iter().map(|kind| show::happened(kind, shown, -1));
             Ok(if client.prints_events { told.collect() } else { String::new() })
         }
-        other => unreachable!("{other} is in the table and not here"),
+        other => unreachable!("no handler for command {other}"),
     };
     let text = done.map_err(|trouble| client.failure(trouble, shown))?;
     if watches {
@@ -201,7 +201,7 @@ fn creation(path: String, command: &Command) -> Result<WriteOp, Failure> {
         (true, false, false) => CreateMode::Ephemeral { sequential },
         (false, true, false) if !sequential => CreateMode::Container,
         (false, false, true) => CreateMode::Ttl { ttl: command.number("t", 0)?, sequential },
-        _ => return Err(Failure::new("-c cannot be combined with -s or -e, and -t with neither -c nor -e")),
+        _ => return Err(Failure::new("-c cannot be combined with -s or -e, and -t cannot be combined with -c or -e")),
     };
     let mut op = actions::node(&path, Bytes::new(), mode);
     if let WriteOp::Create { data, acl: list, .. } = &mut op {

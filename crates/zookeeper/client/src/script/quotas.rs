@@ -37,9 +37,9 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
 async fn set(client: &mut Client, command: &Command, path: &str) -> Result<CommandOutput, Failure> {
     let shown = command.path();
     let Some((letter, key)) = KEYS.into_iter().find(|(letter, _)| command.has(letter)) else {
-        return Err(Failure::new(format!("one of -n, -b, -N and -B is missing; expected {}", command.usage())));
+        return Err(Failure::new(format!("one of -n, -b, -N and -B is required; expected {}", command.usage())));
     };
-    // Java ends without an error after these, too.
+    // Java also exits with success after these messages.
     let aside = |sentence: &str| Ok(CommandOutput { text: String::new(), aside: sentence.to_owned() });
     if path.starts_with(quota::QUOTAS) {
         return aside("cannot set a quota under the path: /zookeeper/quota");

@@ -52,12 +52,12 @@ pub(super) fn happened(kind: &str, path: &str, zxid: i64) -> String {
     format!("\nWATCHER::\n\nWatchedEvent state:SyncConnected type:{kind} path:{path} zxid: {zxid}\n")
 }
 
-/// What became of the connection.
+/// Formats a connection state change.
 pub(super) fn state(state: &str) -> String {
     format!("\nWATCHER::\n\nWatchedEvent state:{state} type:None path:null zxid: -1\n")
 }
 
-/// Sixteen bytes a line (Java: netty's `ByteBufUtil.prettyHexDump`).
+/// Formats 16 bytes per line (Java: netty's `ByteBufUtil.prettyHexDump`).
 pub(super) fn hexadecimal(data: &[u8]) -> String {
     if data.is_empty() {
         return String::new();

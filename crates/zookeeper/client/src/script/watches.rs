@@ -13,12 +13,12 @@ pub(super) struct Watches {
 }
 
 impl Watches {
-    /// With `get`, or with `stat` on a node that is there.
+    /// Records a watch set by `get`, or by `stat` on an existing node.
     pub(super) fn add_data(&mut self, path: &str) {
         self.data.insert(path.to_owned());
     }
 
-    /// With `stat` on a node that is not there.
+    /// Records a watch set by `stat` on a missing node.
     pub(super) fn add_exist(&mut self, path: &str) {
         self.exist.insert(path.to_owned());
     }
@@ -35,7 +35,7 @@ impl Watches {
         paths.insert(path.to_owned());
     }
 
-    /// All but persistent watches tell of one event.
+    /// Removes the one-shot watches that `event` triggers.
     pub(super) fn fire(&mut self, event: WatchEventKind, path: &str) {
         let spent: &mut [&mut BTreeSet<String>] = match event {
             WatchEventKind::Created | WatchEventKind::DataChanged => &mut [&mut self.data, &mut self.exist],
@@ -47,7 +47,7 @@ impl Watches {
         }
     }
 
-    /// Removes watches, and returns what Java calls each kind that there was.
+    /// Removes watches, and returns Java's event type for each kind removed.
     pub(super) fn remove(&mut self, path: &str, which: WatcherType) -> Vec<&'static str> {
         let is_any = which == WatcherType::Any;
         let mut removed = Vec::new();
@@ -64,7 +64,7 @@ impl Watches {
         removed
     }
 
-    /// What the next server is to watch, if anything.
+    /// Builds the request that restores the watches after a reconnect, if there are any.
     pub(super) fn renewal(&self, seen: i64) -> Option<SetWatches> {
         let list = |paths: &BTreeSet<String>| paths.iter().cloned().collect();
         let renewal = SetWatches {
