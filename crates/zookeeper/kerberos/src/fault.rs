@@ -2,50 +2,50 @@
 
 use std::path::PathBuf;
 
-/// A Kerberos error. Its message says what is wrong and what would be right.
+/// A Kerberos error.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Fault {
-    /// The library cannot be loaded, or lacks a function. In the loader's words.
-    #[error("Kerberos needs MIT's library, version 1.11 or newer (Debian: libgssapi-krb5-2; Red Hat: krb5-libs): {0}")]
+    /// The library failed to load or lacks a function. Contains the dynamic loader's message.
+    #[error("Kerberos requires the MIT GSS-API library, version 1.11 or newer (Debian: libgssapi-krb5-2; Red Hat: krb5-libs): {0}")]
     NoLibrary(String),
-    /// A keytab cannot be read, or is none.
-    #[error("the keytab {} cannot be used: {why}", path.display())]
+    /// The keytab is unreadable or has an invalid format.
+    #[error("cannot use keytab {}: {why}", path.display())]
     NoKeytab {
-        /// Which.
+        /// The keytab's path.
         path: PathBuf,
-        /// Why.
+        /// The I/O or format error.
         why: String,
     },
     /// The keytab has no key for the principal.
-    #[error("the keytab {} should have a key of {principal}, and has {}", path.display(), listed(present))]
+    #[error("keytab {} has no key for {principal}: it contains {}", path.display(), listed(present))]
     NoKey {
         /// The keytab's path.
         path: PathBuf,
-        /// The principal that was looked for.
+        /// The requested principal.
         principal: String,
-        /// The principals that the keytab has.
+        /// The principals found in the keytab.
         present: Vec<String>,
     },
-    /// The library refuses.
+    /// A GSS-API call failed.
     #[error("{what}: {why}")]
     Refused {
-        /// What cannot be done.
+        /// Describes the failed operation.
         what: String,
-        /// In the library's words.
+        /// The library's error message.
         why: String,
     },
-    /// The other side does not keep to the protocol.
+    /// The peer violated the protocol.
     #[error("{0}")]
     Said(&'static str),
 }
 
 impl Fault {
-    /// Puts a refusal of the library into a sentence.
+    /// Returns a closure for `map_err` that adds `context` to a library error.
     pub(crate) fn refused(what: impl Into<String>) -> impl FnOnce(String) -> Fault {
         |why| Fault::Refused { what: what.into(), why }
     }
 }
 
 fn listed(principals: &[String]) -> String {
-    if principals.is_empty() { "no keys".to_owned() } else { format!("only keys of {}", principals.join(", ")) }
+    if principals.is_empty() { "no keys".to_owned() } else { format!("keys only for {}", principals.join(", ")) }
 }

@@ -6,7 +6,6 @@ use crate::{Fault, KeytabPathAndPrincipal, NO_LAYER, behind_layers};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// A keytab that is empty.
 const NO_KEYS: &str = "MEMORY:quorate-no-keys";
 
 /// Gets service tickets. It tries the ticket cache first, then the keytab (Java: `Krb5LoginModule`, in the same order).
@@ -14,7 +13,7 @@ const NO_KEYS: &str = "MEMORY:quorate-no-keys";
 pub struct Initiator {
     cache: Option<ExternalTicketCache>,
     keys: Option<KeytabPathAndPrincipal>,
-    /// A cache in memory, for tickets that were fetched with the keytab. Locked while the library may fill it anew.
+    /// Name of the in-memory cache for tickets obtained with the keytab. Locked while the library may refill the cache.
     memory: Mutex<String>,
 }
 
@@ -27,22 +26,22 @@ struct ExternalTicketCache {
     principal: Option<String>,
 }
 
-/// The client's state of a login in progress.
+/// Client-side state of a handshake in progress.
 pub struct ClientHandshake {
     context: Context,
     own: Credential,
     target: Name,
-    /// Whether the other side has shown that it has the service's key.
+    /// Whether the server has proved that it holds the service key.
     is_trusted: bool,
 }
 
 impl Initiator {
-    /// One that has keys.
+    /// Creates an initiator that uses only a keytab.
     pub fn with_keys(keys: KeytabPathAndPrincipal) -> Initiator {
         Initiator { cache: None, keys: Some(keys), memory: Mutex::new(new_memory()) }
     }
 
-    /// One that looks into a cache first.
+    /// Creates an initiator that tries a ticket cache first.
     pub fn with_cache(
         place: Option<&str>,
         principal: Option<&str>,
@@ -54,20 +53,20 @@ impl Initiator {
         Ok(Initiator { cache, keys, memory: Mutex::new(new_memory()) })
     }
 
-    /// Who it is, if that does not depend on what is in a cache.
+    /// Returns the client principal, unless it depends on the contents of the cache.
     pub fn principal(&self) -> Option<&str> {
         self.keys.as_ref().map(KeytabPathAndPrincipal::principal).or_else(|| self.cache.as_ref()?.principal.as_deref())
     }
 
-    /// Why it could not log in now, as far as that is known without the KDC.
+    /// Returns the error that a login would fail with now, if it can be determined without the KDC.
     pub fn lacks(&self) -> Option<Fault> {
         let cache = self.cache.as_ref().filter(|_| self.keys.is_none())?;
         Library::get().and_then(|library| cache.credential(library)).err()
     }
 
-    /// Begins a login at `service`, and returns the first token. It may wait for the KDC.
+    /// Starts a handshake with `service` and returns the first token. May block on the KDC.
     ///
-    /// A service without a realm is in the caller's (Java: `SecurityUtils.createSaslClient`).
+    /// The service's realm defaults to the client's (Java: `SecurityUtils.createSaslClient`).
     pub fn call(&self, service: &str) -> Result<(ClientHandshake, Vec<u8>), Fault> {
         let library = Library::get()?;
         let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
@@ -75,13 +74,13 @@ impl Initiator {
             (Some(Ok(own)), _) => own,
             (Some(Err(fault)), None) => return Err(fault),
             (_, Some(keys)) => by_keys(library, keys, &mut memory)?,
-            (None, None) => unreachable!("both constructors set one"),
+            (None, None) => unreachable!("every constructor sets a cache or a keytab"),
         };
         let service = match self.principal().and_then(|own| own.rsplit_once('@')) {
             Some((_, realm)) if !service.contains('@') => format!("{service}@{realm}"),
             _ => service.to_owned(),
         };
-        let refused = || Fault::refused(format!("there is no ticket for {service}"));
+        let refused = || Fault::refused(format!("failed to obtain a ticket for {service}"));
         let (target, mut context) = (library.name(&service).map_err(refused())?, library.context());
         let (token, is_trusted) = context.initiate(&own, &target, &[]).map_err(refused())?;
         Ok((ClientHandshake { context, own, target, is_trusted }, token))
@@ -91,21 +90,23 @@ impl Initiator {
 impl ExternalTicketCache {
     fn credential(&self, library: Library) -> Result<Credential, Fault> {
         let place = self.place.as_deref();
-        let refused = || Fault::refused(format!("kinit should keep a ticket in {}", place.unwrap_or("the default ticket cache")));
+        let refused = || Fault::refused(format!("no valid ticket in {} (run kinit)", place.unwrap_or("the default ticket cache")));
         let name = self.principal.as_ref().map(|principal| library.name(principal)).transpose().map_err(refused())?;
         let store = place.map(|place| (c"ccache", place));
         match library.credential(name.as_ref(), CredentialUsage::Initiate, store.as_slice()).map_err(refused())? {
-            (_, 0) => Err(refused()("its ticket has expired".to_owned())),
+            (_, 0) => Err(refused()("the ticket has expired".to_owned())),
             (own, _) => Ok(own),
         }
     }
 }
 
-/// The ticket that the keys have brought, or a new one once it has expired. So nothing has to run in between (Java: the thread of `Login`).
+/// Returns the cached ticket, or obtains a new one with the keytab if it has expired. This avoids a renewal thread (Java:
+/// `Login`).
 fn by_keys(library: Library, keys: &KeytabPathAndPrincipal, memory: &mut String) -> Result<Credential, Fault> {
-    let refused = || Fault::refused(format!("{} gets no ticket with its keytab", keys.principal()));
+    let refused = || Fault::refused(format!("failed to obtain a ticket for {} with its keytab", keys.principal()));
     let name = library.name(keys.principal()).map_err(refused())?;
-    // With keys at hand the library would ask the KDC after half of a ticket's time, and wait for it. With none named it takes the user's.
+    // Pass an empty keytab. Given keys, the library would block on the KDC after half of the ticket's lifetime; given no keytab,
+    // it would use the user's.
     if let Ok((own, 1..)) =
         library.credential(Some(&name), CredentialUsage::Initiate, &[(c"client_keytab", NO_KEYS), (c"ccache", memory)])
     {
@@ -117,7 +118,8 @@ fn by_keys(library: Library, keys: &KeytabPathAndPrincipal, memory: &mut String)
             .map_err(refused())
     };
     match acquire(memory)? {
-        // The ticket has expired. For this cache the library would ask only twice a minute, and hide why it gets no new one.
+        // The ticket has expired. With the same cache, the library would retry only twice a minute and hide the cause of a
+        // failure.
         (_, 0) => {
             *memory = new_memory();
             Ok(acquire(memory)?.0)
@@ -132,15 +134,15 @@ fn new_memory() -> String {
 }
 
 impl ClientHandshake {
-    /// Answers a token of the other side. The login is handed back while there is more to answer. It waits for nothing.
+    /// Processes a token from the server. Returns the handshake, if more steps remain, and the response token. Never blocks.
     pub fn step(mut self, token: &[u8]) -> Result<(Option<ClientHandshake>, Vec<u8>), Fault> {
-        let refused = || Fault::refused("it does not show that it has the service's key");
+        let refused = || Fault::refused("the server failed to prove that it holds the service key");
         if !self.is_trusted {
             let (answer, is_trusted) = self.context.initiate(&self.own, &self.target, token).map_err(refused())?;
             return Ok((Some(ClientHandshake { is_trusted, ..self }), answer));
         }
         behind_layers(&self.context.unwrap(token).map_err(refused())?)?;
-        // With no name behind it: the caller acts as who it is.
-        Ok((None, self.context.wrap(&NO_LAYER).map_err(Fault::refused("this server cannot sign"))?))
+        // No authorization identity follows: the client acts as its own principal.
+        Ok((None, self.context.wrap(&NO_LAYER).map_err(Fault::refused("failed to sign the security layer choice"))?))
     }
 }

@@ -1,22 +1,23 @@
-//! Logins with Kerberos: SASL's mechanism GSSAPI (RFC 4752), without a security layer, as ZooKeeper uses it.
+//! Kerberos authentication: the SASL GSSAPI mechanism (RFC 4752) without a security layer, as used by ZooKeeper.
 //!
 //! ```text
 //!   Initiator, ClientHandshake                Acceptor, ServerHandshake
-//!      ── a ticket ──▶
-//!      ◀── proof of the service's key ──      only if the caller asks for it,
-//!      ── nothing ──▶                         and so is this
-//!      ◀── signed: the layers on offer ──
-//!      ── signed: the layer, a name ──▶
+//!      ── ticket ──▶
+//!      ◀── proof of the service key ──        only with mutual authentication
+//!      ── empty token ──▶                     only with mutual authentication
+//!      ◀── signed: offered layers ──
+//!      ── signed: chosen layer, authzid ──▶
 //! ```
 //!
-//! MIT's library handles tickets and keys. It is loaded on first use, so the build needs no headers, and a server without Kerberos needs
-//! no library. It reads files, and [`Initiator::call`] waits for the KDC, so a server makes all these calls from another thread.
+//! The MIT Kerberos library handles tickets and keys. It is loaded on first use, so the build needs no headers, and a server
+//! without Kerberos needs no library. It reads files, and [`Initiator`] blocks on the KDC, so the server makes all these calls on
+//! a separate thread.
 
 mod acceptor;
 mod fault;
 mod initiator;
 mod keytab;
-#[allow(unsafe_code, reason = "calls a library in C")]
+#[allow(unsafe_code, reason = "FFI to a C library")]
 mod library;
 mod names;
 
@@ -26,16 +27,16 @@ pub use initiator::{ClientHandshake, Initiator};
 pub use keytab::KeytabPathAndPrincipal;
 pub use names::{NameRules, Principal, default_realm};
 
-/// The longest token. A ticket of Active Directory names all groups of its user, in at most 64 KiB.
+/// Maximum token size. An Active Directory ticket lists all of the user's groups and can reach 64 KiB.
 pub const TOKEN_BYTES_MAX: usize = 96 << 10;
 
-/// A bit for each security layer, then the longest message in three bytes: no layer, and so no messages (RFC 4752 §3.3).
+/// A security layer bitmask and a 3-byte maximum message size: no security layer, hence size 0 (RFC 4752 §3.3).
 const NO_LAYER: [u8; 4] = [1, 0, 0, 0];
 
-/// What follows the layers in an offer or a choice, if "no layer" is among them.
+/// Strips the security layer header from an offer or a choice. Fails unless it includes "no security layer".
 fn behind_layers(message: &[u8]) -> Result<&[u8], Fault> {
     match message.split_first_chunk::<4>() {
         Some((layers, rest)) if layers[0] & NO_LAYER[0] != 0 => Ok(rest),
-        _ => Err(Fault::Said("it wants a security layer, and ZooKeeper has none: its quality of protection should be auth")),
+        _ => Err(Fault::Said("the peer requires a security layer, which ZooKeeper does not support: set its quality of protection to auth")),
     }
 }

@@ -1,12 +1,12 @@
-//! Safe wrappers around MIT's GSS-API library. All `unsafe` code of Quorate is here and in `functions`.
+//! Safe wrappers around MIT's GSS-API library. All of Quorate's `unsafe` code is here and in `functions`.
 //!
-//! Every call relies on the same three things:
+//! Every call relies on three invariants:
 //!
-//! - A handle is null or was made by the library. One value owns it, and releases it when it is dropped.
-//! - The library only reads what it is lent, and keeps no pointer to it after the call.
-//! - What the library writes into an [`GssOutputBuffer`] is its own memory, which is copied and then given back.
+//! - A handle is null or was created by the library. It has a single owner, which releases it on drop.
+//! - The library only reads borrowed input, and retains no pointer to it after the call.
+//! - The library allocates the contents of a [`GssOutputBuffer`]. They are copied and then released.
 //!
-//! Refusals are the library's own sentences.
+//! Errors are the library's messages, verbatim.
 
 mod functions;
 
@@ -18,7 +18,7 @@ use std::sync::OnceLock;
 
 /// 1.2.840.113554.1.2.2: Kerberos 5. No other mechanism of the library is used.
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
-/// 1.2.840.113554.1.2.2.1: a principal's name, which is taken as it is written, without asking DNS.
+/// 1.2.840.113554.1.2.2.1: the principal name type. Names are used literally, without DNS lookups.
 const PRINCIPAL: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
 
 const COMPLETE: u32 = 0;
@@ -32,19 +32,19 @@ pub(crate) struct Library(&'static Functions);
 
 /// A principal.
 pub(crate) struct Name(Library, Handle);
-/// Keys to accept tickets with, or a ticket to get others with.
+/// Service keys for accepting tickets, or a ticket-granting ticket.
 pub(crate) struct Credential(Library, Handle);
 /// A security context: the state that the two sides have negotiated.
 pub(crate) struct Context(Library, Handle);
 /// A buffer allocated by the library.
 struct GssOutputBuffer(Library, Buffer);
 
-// SAFETY: the library binds no handle to a thread. Two threads must not use one at a time, and none of these is `Sync`.
+// SAFETY: handles have no thread affinity. They must not be used concurrently, and none of these types is `Sync`.
 unsafe impl Send for Name {}
 unsafe impl Send for Credential {}
 unsafe impl Send for Context {}
 
-/// What a credential is for: `gss_cred_usage_t`.
+/// `gss_cred_usage_t`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CredentialUsage {
     Initiate = 1,
@@ -52,17 +52,17 @@ pub(crate) enum CredentialUsage {
 }
 
 impl Library {
-    /// Loads it, the first time.
+    /// Returns the library, loading it on first use.
     pub(crate) fn get() -> Result<Library, Fault> {
         static LOADED: OnceLock<Result<Functions, String>> = OnceLock::new();
         let loaded = LOADED.get_or_init(|| Functions::load(c"libgssapi_krb5.so.2"));
         loaded.as_ref().map(Library).map_err(|why| Fault::NoLibrary(why.clone()))
     }
 
-    /// The principal of this name, in the default realm if it names none.
+    /// Imports a principal name. Uses the default realm if the name has none.
     pub(crate) fn name(self, text: &str) -> Result<Name, String> {
         let (mut read, mut whole) = (Name(self, null_mut()), Name(self, null_mut()));
-        // SAFETY: see the top of this file, as for all calls below.
+        // SAFETY: see the module documentation, which also covers all calls below.
         self.call(|minor| unsafe { (self.0.gss_import_name)(minor, &lent(text.as_bytes()), &oid(PRINCIPAL), &mut read.1) })?;
         self.call(|minor| unsafe { (self.0.gss_canonicalize_name)(minor, read.1, &oid(KERBEROS), &mut whole.1) })?;
         Ok(whole)
@@ -76,7 +76,7 @@ impl Library {
         store: &[(&CStr, &str)],
     ) -> Result<(Credential, u32), String> {
         let values: Result<Vec<CString>, _> = store.iter().map(|(_, value)| CString::new(*value)).collect();
-        let values = values.map_err(|_| "the name of a file has a zero in it")?;
+        let values = values.map_err(|_| "file name contains a NUL byte")?;
         let entries =
             store.iter().zip(&values).map(|((key, _), value)| KeyValueElement { key: key.as_ptr(), value: value.as_ptr() });
         let entries: Vec<KeyValueElement> = entries.collect();
@@ -93,12 +93,12 @@ impl Library {
         Ok((made, seconds))
     }
 
-    /// Nothing is agreed on yet.
+    /// Creates an empty security context.
     pub(crate) fn context(self) -> Context {
         Context(self, null_mut())
     }
 
-    /// Calls a function. True: it is complete. False: it wants another token.
+    /// Calls a GSS-API function. Returns `true` on completion, and `false` if another token is needed.
     fn call(self, function: impl FnOnce(MinorStatus) -> u32) -> Result<bool, String> {
         const MAJOR: c_int = 1;
         const MINOR: c_int = 2;
@@ -106,7 +106,7 @@ impl Library {
         match function(&mut minor) {
             COMPLETE => Ok(true),
             CONTINUE_NEEDED => Ok(false),
-            // The mechanism says more. It keeps its sentence for this thread, until the next failure.
+            // The minor status is more specific. Its message is thread-local and valid until the next failure.
             major => {
                 Err(self.sentence(minor, MINOR).or_else(|| self.sentence(major, MAJOR)).unwrap_or(format!("status {major:#x}")))
             }
@@ -117,7 +117,7 @@ impl Library {
         let mut text = self.output();
         let major = unsafe { (self.0.gss_display_status)(&mut 0, status, kind, null_mut(), &mut 0, &mut text.1) };
         let text = String::from_utf8_lossy(&text.bytes()).into_owned();
-        // What stands for a status of 0, which the library may have given another number.
+        // The library may map status 0 to another number, so also filter out the messages for 0.
         (status != 0 && major == COMPLETE && !["Success", "Unknown code 0"].contains(&text.as_str())).then_some(text)
     }
 
@@ -131,12 +131,13 @@ impl Name {
     pub(crate) fn text(&self) -> Result<String, String> {
         let (library, mut text) = (self.0, self.0.output());
         library.call(|minor| unsafe { (library.0.gss_display_name)(minor, self.1, &mut text.1, null_mut()) })?;
-        String::from_utf8(text.bytes()).map_err(|_| "a principal's name is not in UTF-8".to_owned())
+        String::from_utf8(text.bytes()).map_err(|_| "principal name is not valid UTF-8".to_owned())
     }
 }
 
 impl Context {
-    /// A step of who calls: what is to be sent, and whether the context stands. The first one may wait for the KDC.
+    /// Runs an initiator step. Returns the token to send and whether the context is established. The first step may block on the
+    /// KDC.
     pub(crate) fn initiate(&mut self, own: &Credential, target: &Name, token: &[u8]) -> Result<(Vec<u8>, bool), String> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
         let (initiate, mechanism) = (library.0.gss_init_sec_context, oid(KERBEROS));
@@ -160,7 +161,7 @@ impl Context {
         Ok((output.bytes(), stands))
     }
 
-    /// A step of who is called: what is to be sent, and who calls, once the context stands.
+    /// Runs an acceptor step. Returns the token to send and, once the context is established, the client's name.
     pub(crate) fn accept(&mut self, own: &Credential, token: &[u8]) -> Result<(Vec<u8>, Option<Name>), String> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
         let (accept, mut caller) = (library.0.gss_accept_sec_context, Name(library, null_mut()));
@@ -177,7 +178,7 @@ impl Context {
         Ok(output.bytes())
     }
 
-    /// The message that the other side has signed.
+    /// Verifies a token signed by the peer and returns its message.
     pub(crate) fn unwrap(&mut self, token: &[u8]) -> Result<Vec<u8>, String> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
         library.call(|minor| unsafe { (library.0.gss_unwrap)(minor, self.1, &lent(token), &mut output.1, none, none) })?;
@@ -190,7 +191,7 @@ impl GssOutputBuffer {
         if self.1.value.is_null() {
             return Vec::new();
         }
-        // SAFETY: the library has put so many bytes there, and they stay until this is dropped.
+        // SAFETY: the library wrote `length` bytes at `value`, and they stay valid until `self` is dropped.
         unsafe { std::slice::from_raw_parts(self.1.value, self.1.length) }.to_vec()
     }
 }
@@ -203,7 +204,7 @@ fn oid(bytes: &'static [u8]) -> Oid {
     Oid { length: bytes.len() as u32, elements: bytes.as_ptr() }
 }
 
-// SAFETY, of all four: each is released once, and the library takes a null for nothing to release.
+// SAFETY (all four `Drop` impls): each handle is released once, and releasing null is a no-op.
 
 impl Drop for Name {
     fn drop(&mut self) {

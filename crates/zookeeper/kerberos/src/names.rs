@@ -1,8 +1,8 @@
-//! Principals, and the rules that shorten their names (Java: `KerberosName`).
+//! Principals, and the rules that map them to short names (Java: `KerberosName`).
 //!
 //! ```text
-//!   DEFAULT                              the first part, of a principal in the default realm
-//!   RULE:[2:$1@$0](.*@OTHER)s/@.*//g     of one with 2 parts, write $1@$0 ($0 is the realm); if all of that matches, replace
+//!   DEFAULT                              the first component of a principal in the default realm
+//!   RULE:[2:$1@$0](.*@OTHER)s/@.*//g     format a 2-component principal as $1@$0 ($0 is the realm); substitute on a full match
 //! ```
 
 use crate::Fault;
@@ -12,11 +12,11 @@ use regex_lite::{Captures, Regex};
 /// `service@REALM` or `service/host@REALM`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Principal<'a> {
-    /// A user, or a kind of service.
+    /// The user or service name.
     pub service: &'a str,
-    /// Where the service runs.
+    /// The host that the service runs on.
     pub host: Option<&'a str>,
-    /// Who vouches for it.
+    /// The Kerberos realm.
     pub realm: &'a str,
 }
 
@@ -41,20 +41,20 @@ struct Substitution {
     everywhere: bool,
 }
 
-/// The realm of names that have none; empty if krb5.conf names none.
+/// Returns the default realm, or an empty string if krb5.conf sets none.
 pub fn default_realm() -> Result<String, Fault> {
     let name = whole(Library::get()?, "anybody").unwrap_or_default();
     Ok(name.split_once('@').map_or("", |(_, realm)| realm).to_owned())
 }
 
-/// A name with its realm.
+/// Returns `name` qualified with its realm.
 pub(crate) fn whole(library: Library, name: &str) -> Result<String, Fault> {
-    let what = format!("{name} should be a principal, with @REALM or with a default_realm in krb5.conf");
+    let what = format!("invalid principal {name} (it needs @REALM, or a default_realm in krb5.conf)");
     library.name(name).and_then(|name| name.text()).map_err(Fault::refused(what))
 }
 
 impl<'a> Principal<'a> {
-    /// `None`: it has more parts, or a part with `/` or `@` in it, which would pass for two.
+    /// Returns `None` if the name has too many components, or if a component contains `/` or `@` and could be mistaken for two.
     pub fn parse(name: &'a str) -> Option<Principal<'a>> {
         let (parts, realm) = name.split_once('@')?;
         let (service, host) = parts.split_once('/').map_or((parts, None), |(service, host)| (service, Some(host)));
@@ -64,7 +64,7 @@ impl<'a> Principal<'a> {
 }
 
 impl NameRules {
-    /// Reads rules, or says what should be different.
+    /// Parses a list of rules. The error is a sentence fragment that follows the name of the setting.
     pub fn parse(text: &str, default_realm: String) -> Result<NameRules, String> {
         let (mut rest, mut rules) = (text.trim(), Vec::new());
         while !rest.is_empty() {
@@ -75,7 +75,8 @@ impl NameRules {
         Ok(NameRules { rules, default_realm })
     }
 
-    /// `None`: no rule fits, or the first one that does leaves a `/` or a `@` (Java: `KerberosName.getShortName`).
+    /// Returns `None` if no rule matches, or if the result of the first match contains `/` or `@` (Java:
+    /// `KerberosName.getShortName`).
     pub fn short_name(&self, principal: Principal<'_>) -> Option<String> {
         let name = self.rules.iter().find_map(|rule| rule.apply(principal, &self.default_realm))?;
         Some(name).filter(|name| !name.contains(['/', '@']))
@@ -83,20 +84,20 @@ impl NameRules {
 }
 
 impl NameRule {
-    /// The first rule of a text, and what follows it.
+    /// Parses the first rule in `text`, and returns it with the remaining input.
     fn parse(text: &str) -> Result<(NameRule, &str), String> {
         if let Some(rest) = text.strip_prefix("DEFAULT") {
             return Ok((NameRule::Default, rest));
         }
-        let no_rule = || format!("should have DEFAULT or a rule like RULE:[1:$1@$0](.*@REALM)s/@.*// where it has {text}");
+        let no_rule = || format!("has an invalid rule at {text}: expected DEFAULT or a rule such as RULE:[1:$1@$0](.*@REALM)s/@.*//");
         let pattern = |pattern: &str| {
-            Regex::new(pattern).map_err(|why| format!("should have a regular expression where it has {pattern}: {why}"))
+            Regex::new(pattern).map_err(|why| format!("has an invalid regular expression {pattern}: {why}"))
         };
         let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(no_rule)?;
         let (parts, form) = head.split_once(':').ok_or_else(no_rule)?;
         let parts: usize = parts.parse().map_err(|_| no_rule())?;
         if fill(form, |number| (number <= parts).then_some("")).is_none() {
-            return Err(format!("should have a number from 0 to {parts} behind each $ of [{head}]"));
+            return Err(format!("must have a number from 0 to {parts} after each $ in [{head}]"));
         }
         let (mut only, mut change) = (None, None);
         if let Some((inner, others)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
@@ -125,7 +126,7 @@ impl NameRule {
     }
 }
 
-/// Puts a value in the place of each `$N`. `None`: there is no number, or no value for it.
+/// Substitutes each `$N`. Returns `None` if a number is missing or has no value.
 fn fill<'a>(form: &str, value: impl Fn(usize) -> Option<&'a str>) -> Option<String> {
     let mut pieces = form.split('$');
     let mut filled = pieces.next()?.to_owned();
@@ -137,7 +138,8 @@ fn fill<'a>(form: &str, value: impl Fn(usize) -> Option<&'a str>) -> Option<Stri
     Some(filled)
 }
 
-/// `$N` is a group, whatever letters follow, and `\` takes the next letter as it is (Java: `Matcher.appendReplacement`).
+/// Expands a replacement string: `$N` is a capture group even if letters follow, and `\` escapes the next character (Java:
+/// `Matcher.appendReplacement`).
 fn replacement(to: &str, found: &Captures<'_>) -> String {
     let (mut letters, mut made) = (to.chars().peekable(), String::new());
     while let Some(letter) = letters.next() {
@@ -160,7 +162,7 @@ mod tests {
     #[test]
     fn the_first_rule_that_fits_shortens_a_name() {
         let rules = "RULE:[1:$1@$0](.*@OTHER)s/@.*// RULE:[2:$1;$2](.*;admin)s/(.*);.*/$1_\\$/\nRULE:[2:$2](a.a)s/a/o/gRULE:[1:$1@$0](odd@.*) DEFAULT";
-        let rules = NameRules::parse(rules, "HOME".to_owned()).expect("rules");
+        let rules = NameRules::parse(rules, "HOME".to_owned()).expect("valid rules");
         for (name, short) in [
             ("bob@HOME", Some("bob")),
             ("zk/host@HOME", Some("zk")),
@@ -171,19 +173,19 @@ mod tests {
             ("x/ada@FAR", Some("odo")),
             ("odd@HOME", None),
         ] {
-            assert_eq!(rules.short_name(Principal::parse(name).expect("a principal")).as_deref(), short, "{name}");
+            assert_eq!(rules.short_name(Principal::parse(name).expect("valid principal")).as_deref(), short, "{name}");
         }
     }
 
     #[test]
     fn what_is_wrong_with_a_rule_is_named() {
         for (text, right) in [
-            ("DEFAULT RULE:[1:$1]/L", "where it has /L"),
-            ("RULE:[x:$1]", "where it has RULE:[x:$1]"),
+            ("DEFAULT RULE:[1:$1]/L", "invalid rule at /L"),
+            ("RULE:[x:$1]", "invalid rule at RULE:[x:$1]"),
             ("RULE:[1:$2]", "a number from 0 to 1"),
             ("RULE:[1:$]", "a number from 0 to 1"),
-            ("RULE:[1:$1](*)", "a regular expression where it has *"),
-            ("RULE:[1:$1]s/a/b", "where it has RULE:[1:$1]s/a/b"),
+            ("RULE:[1:$1](*)", "invalid regular expression *"),
+            ("RULE:[1:$1]s/a/b", "invalid rule at RULE:[1:$1]s/a/b"),
         ] {
             let why = NameRules::parse(text, String::new()).expect_err(text);
             assert!(why.contains(right), "{text}: {why}");

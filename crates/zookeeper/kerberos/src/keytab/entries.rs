@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-/// Whose keys a keytab has. `None`: it is none. Like the library, this stops at an entry that is cut off.
+/// Returns the principals in a keytab, or `None` if the format is invalid. Like the library, stops at a truncated entry.
 pub(super) fn principals(bytes: &[u8]) -> Option<BTreeSet<String>> {
     let mut rest = bytes.strip_prefix(&[5, 2])?;
     let mut principals = BTreeSet::new();

@@ -1,10 +1,10 @@
-//! The library's types and functions, as RFC 2744 and MIT's `gssapi_ext.h` declare them, and how they are found.
+//! GSS-API declarations from RFC 2744 and MIT's `gssapi_ext.h`, and their dynamic loading.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 
-/// A name, a credential or a context: only the library knows what it points to.
+/// An opaque pointer to a name, a credential or a context.
 pub(super) type Handle = *mut c_void;
-/// An argument that is always null here: a default is taken, or a result is not wanted.
+/// An argument that is always null here, to select a default or discard a result.
 type NullArgument = *mut c_void;
 /// An out-pointer for the mechanism's minor status. The function's return value is the major status.
 pub(super) type MinorStatus = *mut u32;
@@ -37,14 +37,14 @@ pub(super) struct KeyValueElement {
     pub(super) value: *const c_char,
 }
 
-/// `gss_key_value_set_desc`: where keys and tickets are.
+/// `gss_key_value_set_desc`: the locations of keytabs and ticket caches.
 #[repr(C)]
 pub(super) struct CredentialStore {
     pub(super) count: u32,
     pub(super) elements: *const KeyValueElement,
 }
 
-/// Declares each function once: as a field, and as what is looked up under that name.
+/// Generates a struct field and a symbol lookup for each function.
 macro_rules! functions {
     ($($name:ident($($argument:ident: $kind:ty),*);)*) => {
         pub(super) struct Functions {
@@ -52,16 +52,16 @@ macro_rules! functions {
         }
 
         impl Functions {
-            /// Loads the library. It is never unloaded, so its functions stay where they are.
+            /// Loads the library. It is never unloaded, so the function pointers stay valid.
             pub(super) fn load(file: &CStr) -> Result<Functions, String> {
-                // SAFETY: `file` ends with a zero. The library's initializers may run at any time, on any thread.
+                // SAFETY: `file` is NUL-terminated. The library's initializers may run at any time, on any thread.
                 let library = found(unsafe { libc::dlopen(file.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) })?;
                 Ok(Functions {
                     $($name: {
                         type Function = unsafe extern "C" fn(MinorStatus, $($kind),*) -> u32;
-                        // SAFETY: the library is open, and the name ends with a zero.
+                        // SAFETY: the library is open, and the name is NUL-terminated.
                         let address = found(unsafe { libc::dlsym(library, concat!(stringify!($name), "\0").as_ptr().cast()) })?;
-                        // SAFETY: the function of this name has this signature in every library with this file name.
+                        // SAFETY: the symbol has this signature in every library with this soname.
                         unsafe { std::mem::transmute::<*mut c_void, Function>(address) }
                     },)*
                 })
@@ -95,17 +95,17 @@ functions! {
     gss_release_buffer(buffer: *mut Buffer);
 }
 
-/// What the loader has just returned, or why that is nothing.
+/// Checks the result of `dlopen` or `dlsym`. Returns the `dlerror` message if it is null.
 fn found(address: *mut c_void) -> Result<*mut c_void, String> {
     if !address.is_null() {
         return Ok(address);
     }
-    // SAFETY: it takes no arguments, and each thread has an error of its own.
+    // SAFETY: `dlerror` takes no arguments, and its state is thread-local.
     let why = unsafe { libc::dlerror() };
     if why.is_null() {
-        return Err("the loader names no reason".to_owned());
+        return Err("unknown dynamic loader error".to_owned());
     }
-    // SAFETY: the text ends with a zero, and lasts until this thread calls the loader again.
+    // SAFETY: the string is NUL-terminated and valid until this thread next calls the loader.
     Err(unsafe { CStr::from_ptr(why) }.to_string_lossy().into_owned())
 }
 
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn a_missing_library_is_named_and_so_is_a_missing_function() {
-        let why = |file| Functions::load(file).err().expect("it is not MIT's library");
+        let why = |file| Functions::load(file).err().expect("loading should fail");
         assert!(why(c"libgssapi_none.so.2").contains("libgssapi_none.so.2"));
         assert!(why(c"libc.so.6").contains("gss_import_name"));
     }
