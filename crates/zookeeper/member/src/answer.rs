@@ -1,4 +1,4 @@
-//! Turns the member's results into replies, in request order.
+//! Converts the replica's results into replies, in request order.
 
 use crate::connection::WaitingRequest;
 use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
@@ -9,7 +9,7 @@ use zookeeper_wire::client::encode_answer;
 use zookeeper_wire::opcode;
 
 impl Connections {
-    /// What was asked under `token` has ended. Reads that wait for it are not answered before the turn has settled.
+    /// Records the outcome of request `token`. Reads queued behind it are deferred to the end of the iteration.
     pub(crate) fn answered(&mut self, view: &ServerView<'_>, token: RequestToken, outcome: Outcome) {
         let Some(asked) = self.asked.remove(&token) else { return };
         self.release_window(asked.bytes);
@@ -25,10 +25,10 @@ impl Connections {
             WaitingRequest::Submitted { token: other, outcome, .. } if *other == token => Some(outcome),
             _ => None,
         });
-        // A connection that was closed meanwhile waits for nothing.
+        // The queue is empty if the connection was closed in the meantime.
         let Some(place) = found else { return };
         *place = Some(match outcome {
-            // The client has not been notified yet of anything that was applied since.
+            // Keep the read's position: the client has not yet received the events of later transactions.
             Outcome::Read(position, response) => Outcome::Read(position.max(view.led), response),
             other => other,
         });
@@ -36,7 +36,7 @@ impl Connections {
         self.mark(id);
     }
 
-    /// Answers requests in their order as far as answers are known.
+    /// Replies to queued requests in order, stopping at the first that is not ready.
     pub(crate) fn answer_queue(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         self.answer_from(id, Some(view), view.now);
     }
@@ -61,7 +61,7 @@ impl Connections {
                 }
                 (WaitingRequest::Here { call, since, .. }, Some(view)) => self.answer_here(view, id, *call, since),
                 (WaitingRequest::Known { reply, then_close }, _) => self.say_known(id, &reply, then_close),
-                _ => unreachable!("looked at a view ago"),
+                _ => unreachable!("the request was just checked to be ready"),
             }
         }
     }
@@ -82,7 +82,7 @@ impl Connections {
             Outcome::Applied(position, response) | Outcome::Read(position, response) => {
                 self.applied(id, xid, op, since, now, position, &response);
             }
-            // It may have been done and it may not: a client learns that from losing its connection.
+            // The outcome is unknown. Connection loss signals that to the client.
             Outcome::Refused(refusal) => {
                 self.note(id, ConnectionEventKind::NoAnswer { op, refusal });
                 self.close(id);
@@ -91,7 +91,7 @@ impl Connections {
         }
     }
 
-    #[expect(clippy::too_many_arguments, reason = "a request's header, its answer, and how long it took")]
+    #[expect(clippy::too_many_arguments, reason = "request header, response and timing")]
     fn applied(
         &mut self,
         id: ConnectionId,
@@ -104,7 +104,7 @@ impl Connections {
     ) {
         let zxid = position.zxid() as i64;
         if has_moved(response) {
-            // The session has moved to another server, so this one should not reply (ZOOKEEPER-710).
+            // The session has moved to another server, so do not reply (ZOOKEEPER-710).
             return self.close(id);
         }
         if op == opcode::CREATE_SESSION {

@@ -13,7 +13,8 @@ use znodes::{ErrorCode, Id};
 use zookeeper_wire::client::encode_header;
 
 impl Connections {
-    /// A client has shown a good certificate for `subject` before it said anything (Java: `X509AuthenticationProvider`).
+    /// Adds the identity of a client that presented a valid certificate for `subject`, before its first request (Java:
+    /// `X509AuthenticationProvider`).
     pub fn certify(&mut self, id: ConnectionId, subject: String) {
         const SCHEME: &str = "x509";
         let is_super = self.settings.tree.schemes.x509_super.as_ref() == Some(&subject);
@@ -26,13 +27,13 @@ impl Connections {
         }
     }
 
-    /// Counts a client that was refused because it failed to authenticate.
+    /// Counts a client that was rejected because it failed to authenticate.
     pub fn refused(&mut self) {
         self.totals.auth_failed += 1;
     }
 
-    /// The identities of a client that connects from `address` and presents this proof. Empty if the scheme is not available here, or the
-    /// proof is missing.
+    /// Returns the identities of a client at `address` with these credentials. Empty if the scheme is unsupported or the
+    /// credentials are missing.
     pub fn identify(&self, address: SocketAddr, scheme: &str, proof: Option<&[u8]>) -> Vec<Id> {
         match (scheme, proof) {
             ("digest", Some(proof)) if self.settings.tree.schemes.digest => {
@@ -43,16 +44,16 @@ impl Connections {
         }
     }
 
-    /// A client says who it is, and what proves it (Java: `ZooKeeperServer.processPacket`). What it asks for from now on it asks for as
-    /// that one, too.
+    /// Handles an auth packet (Java: `ZooKeeperServer.processPacket`). Later requests carry the new identities in addition to the
+    /// existing ones.
     pub(crate) fn authenticate(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, scheme: &str, proof: Option<&[u8]>) {
         let Some(connection) = self.get(id) else { return };
         let address = connection.address;
         let ids = self.identify(address, scheme, proof);
         let failure = if ids.is_empty() {
-            Some("there is no such scheme here, or nothing proves it")
+            Some("unsupported scheme or missing credentials")
         } else if !connection.may_also_be(&ids) {
-            Some("one client cannot be so many")
+            Some("the connection's identities exceed the count or size limit")
         } else {
             None
         };

@@ -17,22 +17,21 @@ use replica::RequestToken;
 use znodes::Id;
 use zookeeper_wire::client::RequestWithHeader;
 
-/// As so many a connection is known at most, and their schemes and names take at most so many bytes (Java: no bound). Each of its
-/// writes carries all of them to the leader.
+/// Maximum number and total size of a connection's identities (unlimited in Java). Every write carries all of them to the leader.
 const IDS_MAX: usize = 64;
 const ID_BYTES_MAX: usize = 16 << 10;
 
 /// The id of a connection. It is never reused within a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ConnectionId {
-    /// Its place in the table.
+    /// Index into the connection table.
     pub(crate) place: u32,
-    /// How many had that place before.
+    /// Number of times that the slot was used before.
     pub(crate) turn: u32,
 }
 
 impl ConnectionId {
-    /// A small number that no other connection has until this one is removed.
+    /// Returns a small index that is unique until this connection is removed.
     pub fn place(self) -> usize {
         self.place as usize
     }
@@ -41,33 +40,32 @@ impl ConnectionId {
 /// The stage of a connection's lifecycle.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ConnectionStage {
-    /// It has not said yet what it wants: a session, or a word.
+    /// Waiting for a connect request or a four-letter word.
     Greeting,
-    /// It said a word, which is being answered.
+    /// Responding to a four-letter word.
     Word,
-    /// It waits for its session: a new one to be written into the log, or the leader's word that an old one lives.
+    /// Waiting for a new session to be committed, or for the leader to revalidate an existing one.
     Opening,
-    /// It has its session.
+    /// The session is established.
     Open,
-    /// What was said to it is still on its way; then the connection ends.
+    /// Flushing the remaining output before closing.
     Closing,
 }
 
-/// A request that cannot be answered yet.
+/// A request whose reply cannot be sent yet.
 #[derive(Debug)]
 pub(crate) enum WaitingRequest {
-    /// It went to the member: a write, or `sync`. Answered once the outcome is here and nothing waits before it.
+    /// A write or `sync` submitted to the replica. Completes once it has an outcome and is at the head of the queue.
     Submitted {
-        /// Under this name.
         token: RequestToken,
         xid: i32,
         op: i32,
         since: Instant,
         outcome: Option<Outcome>,
     },
-    /// It is answered here, from the tree, once nothing waits before it: a session's reads see its own earlier writes.
+    /// Served from the local tree once it is at the head of the queue, so that a session reads its own writes.
     Here { call: Box<RequestWithHeader>, bytes: usize, since: Instant },
-    /// The answer is known, and has its turn once nothing waits before it.
+    /// An already encoded reply, sent once it is at the head of the queue.
     Known { reply: Bytes, then_close: bool },
 }
 
@@ -75,50 +73,50 @@ pub(crate) enum WaitingRequest {
 pub(crate) struct Connection {
     pub(crate) address: SocketAddr,
     pub(crate) stage: ConnectionStage,
-    /// Nothing more that it says is of interest: it has ended its session, or could not show who it is.
+    /// Set once the client has closed its session or failed to authenticate.
     pub(crate) ignores_input: bool,
-    /// Its session; 0: none yet.
+    /// Session id, or 0 if there is none yet.
     pub(crate) session: i64,
-    /// The session's time-out in milliseconds.
+    /// Session timeout in milliseconds.
     pub(crate) timeout: i32,
-    /// Its session is known here only, and it may only read.
+    /// Whether the session is read-only, and therefore local to this server.
     pub(crate) is_read_only: bool,
-    /// Whether it has said if it would put up with a server that can only read, and so expects that field in the answer.
+    /// Whether the connect request had the `readOnly` field. If so, the client expects it in the response.
     pub(crate) knows_read_only: bool,
-    /// As whom it is known.
+    /// The client's authenticated identities.
     pub(crate) ids: Vec<Id>,
-    /// The same identities, as last passed to its relay.
+    /// The copy of `ids` last shared with the relay.
     pub(crate) shared_ids: Arc<[Id]>,
     pub(crate) login: LoginStage,
-    /// All that it has sent here.
+    /// Total bytes received on the server's thread.
     pub(crate) received_bytes: u64,
-    /// What it sent and was not looked at yet.
+    /// Unprocessed input.
     pub(crate) input: BytesMut,
-    /// Writes in `input`, or on their way there, that were decoded on the client's thread.
+    /// Writes that were decoded on the client's thread. Their bytes are in `input` or still in transit.
     pub(crate) decoded: DecodedWrites,
-    /// Requests in the order in which they came, the oldest first.
+    /// Pending requests, oldest first.
     pub(crate) queue: VecDeque<WaitingRequest>,
-    /// Bytes of records in `queue`.
+    /// Total size of the records in `queue`.
     pub(crate) queue_bytes: usize,
-    /// Requests in `queue` that are answered from the tree.
+    /// Number of requests in `queue` that are served from the tree.
     pub(crate) queued_reads: usize,
-    /// The next request in `input` has to wait for what is in `queue`, or for another connection's.
+    /// Whether the next request in `input` is blocked by a pending request of this or another connection.
     pub(crate) is_stuck: bool,
-    /// It is queued for room in the [window](crate::window).
+    /// Whether the connection is waiting for capacity in the [window](crate::window).
     pub(crate) awaits_window: bool,
     /// Output that the socket has not accepted yet.
     pub(crate) output: BytesMut,
-    /// More of the answer to its word is to come.
+    /// Whether the response to a four-letter word has more chunks.
     pub(crate) has_more_text: bool,
-    /// Bytes of watch events among it.
+    /// Bytes of watch events in `output`.
     pub(crate) event_bytes: usize,
-    /// What was last counted of all this.
+    /// Memory usage as of the last accounting.
     pub(crate) kept_bytes: usize,
-    /// When it was last heard from, if the leader does not know yet.
+    /// Time of the last input, if not yet reported to the leader.
     pub(crate) heard: Option<Instant>,
-    /// When anything last came from it or went to it.
+    /// Time of the last input or output.
     pub(crate) active: Instant,
-    /// Whether it stands in the list of those to be looked after at the end of the turn.
+    /// Whether the connection is in the dirty list, which is processed at the end of the iteration.
     pub(crate) is_changed: bool,
     pub(crate) stats: ConnectionStats,
 }
@@ -133,7 +131,7 @@ impl Connection {
             timeout: 0,
             is_read_only: false,
             knows_read_only: false,
-            // Every client is known by where it comes from (Java: NIOServerCnxn's constructor).
+            // Every client has an `ip` identity (Java: the `NIOServerCnxn` constructor).
             ids: vec![Id { scheme: "ip".to_owned(), id: host(address) }],
             shared_ids: Arc::default(),
             login: LoginStage::default(),
@@ -156,7 +154,6 @@ impl Connection {
         }
     }
 
-    /// Adds a request to those that wait.
     pub(crate) fn wait(&mut self, waiting: WaitingRequest) {
         if let WaitingRequest::Here { bytes, .. } = &waiting {
             self.queue_bytes += bytes;
@@ -165,7 +162,6 @@ impl Connection {
         self.queue.push_back(waiting);
     }
 
-    /// The oldest of them.
     pub(crate) fn next(&mut self) -> Option<WaitingRequest> {
         let next = self.queue.pop_front()?;
         if let WaitingRequest::Here { bytes, .. } = &next {
@@ -175,14 +171,14 @@ impl Connection {
         Some(next)
     }
 
-    /// Nothing waits any more. Says how much did.
+    /// Drops all pending requests and returns their number.
     pub(crate) fn wait_no_more(&mut self) -> usize {
         self.queue_bytes = 0;
         self.queued_reads = 0;
         core::mem::take(&mut self.queue).len()
     }
 
-    /// The oldest request without an answer, and when it came.
+    /// Returns the operation name and arrival time of the oldest pending request.
     pub(crate) fn waits_for(&self) -> Option<(&'static str, Instant)> {
         self.queue.iter().find_map(|waiting| match waiting {
             WaitingRequest::Submitted { op, since, .. } => Some((short_name(*op), *since)),
@@ -196,26 +192,26 @@ impl Connection {
         self.output.len() <= OUTPUT_BYTES_HIGH
     }
 
-    /// Whether a session's end is on its way, asked for by this very client: it waits for the answer, and must not be let go before.
+    /// Whether this client has a pending closeSession. It must not be disconnected before it gets the reply.
     pub(crate) fn is_closing_session(&self) -> bool {
         self.queue
             .iter()
             .any(|waiting| matches!(waiting, WaitingRequest::Submitted { op: zookeeper_wire::opcode::CLOSE_SESSION, .. }))
     }
 
-    /// Whether it can be known as these, too.
+    /// Whether adding `ids` would stay within the identity limits.
     pub(crate) fn may_also_be(&self, ids: &[Id]) -> bool {
         let more = ids.iter().filter(|id| !self.ids.contains(id));
         let (count, bytes) = more.fold((self.ids.len(), self.id_bytes()), |(count, bytes), id| (count + 1, bytes + weight(id)));
         count <= IDS_MAX && bytes <= ID_BYTES_MAX
     }
 
-    /// The memory that is taken by whom it is known as.
+    /// Total size of the identities.
     pub(crate) fn id_bytes(&self) -> usize {
         self.ids.iter().map(weight).sum()
     }
 
-    /// Adds an identity that the client has proved.
+    /// Adds an authenticated identity, unless it is already present.
     pub(crate) fn is_also(&mut self, id: Id) {
         if !self.ids.contains(&id) {
             self.ids.push(id);
@@ -227,11 +223,11 @@ fn weight(id: &Id) -> usize {
     id.scheme.len() + id.id.len()
 }
 
-/// The address as access lists name it.
+/// Formats the address as it appears in ACLs.
 pub(crate) fn host(address: SocketAddr) -> String {
     match address.ip() {
         IpAddr::V4(ip) => ip.to_string(),
-        // Java writes all eight groups, none of them shortened to `::`.
+        // Java prints all eight groups, without `::` compression.
         IpAddr::V6(ip) => ip.segments().map(|group| format!("{group:x}")).join(":"),
     }
 }
@@ -243,7 +239,7 @@ mod tests {
     #[test]
     fn addresses_are_written_as_java_writes_them() {
         for (address, written) in [("127.0.0.1:1", "127.0.0.1"), ("[::1]:1", "0:0:0:0:0:0:0:1")] {
-            assert_eq!(host(address.parse().expect("an address")), written);
+            assert_eq!(host(address.parse().expect("valid address")), written);
         }
     }
 }

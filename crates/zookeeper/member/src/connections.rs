@@ -1,4 +1,4 @@
-//! All connections, and what they share.
+//! The connection table and the state shared between connections.
 
 use crate::connection::{Connection, ConnectionStage};
 use crate::publish::Publisher;
@@ -16,37 +16,37 @@ use replica::RequestToken;
 use znodes::{SessionTracker, Watches};
 use zookeeper_wire::words::FourLetterWord;
 
-/// Settings that concern clients.
+/// Client-facing settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// jute.maxbuffer: the longest frame that is taken.
+    /// jute.maxbuffer: maximum frame size.
     pub frame_bytes_max: usize,
-    /// globalOutstandingLimit: while more requests wait for an answer, only those are heard who wait for none.
+    /// globalOutstandingLimit: above this number of pending requests, only connections without a pending request are read.
     pub outstanding_max: usize,
     /// Maximum bytes of writes and syncs that wait for the replica. Above half of it, only connections without a pending request are read.
     pub window_bytes: usize,
-    /// maxCnxns: so many connections there may be.
+    /// maxCnxns: maximum number of connections.
     pub connections_max: usize,
-    /// maxClientCnxns: so many from one address; 0: any number.
+    /// maxClientCnxns: maximum number of connections per address, or 0 for no limit.
     pub connections_of_one_max: usize,
-    /// How clients log in, and whether they have to.
+    /// Client authentication settings.
     pub logins: LoginSettings,
-    /// reconfigEnabled: clients may change the list of servers.
+    /// reconfigEnabled: whether clients may change the membership.
     pub reconfigures: bool,
-    /// How the tree behaves: time-outs, who is who, who may do what.
+    /// Tree settings: timeouts, identities and permissions.
     pub tree: znodes::Settings,
 }
 
-/// A write or query that waits for the replica's answer.
+/// A write or query that is waiting for the replica's response.
 pub(crate) struct RequestAwaitingReplica {
     pub(crate) connection: ConnectionId,
-    /// What names it in the log, for writes.
+    /// For writes, the session and cxid that identify the request in the log.
     pub(crate) name: Option<(i64, i32)>,
-    /// Its reservation in the [window](crate::window).
+    /// Bytes reserved in the [window](crate::window).
     pub(crate) bytes: usize,
 }
 
-/// All connections, and what they share.
+/// All client connections of a server.
 pub struct Connections {
     pub(crate) settings: Settings,
     places: Vec<Slot>,
@@ -54,40 +54,40 @@ pub struct Connections {
     /// The number of open sockets, in total and per address. It includes those on which the server has already hung up.
     count: usize,
     of_address: BTreeMap<IpAddr, usize>,
-    /// The connection that speaks for a session.
+    /// The current connection of each session.
     pub(crate) by_session: BTreeMap<i64, ConnectionId>,
-    /// Sessions that only this server knows. They outlive their connections, and a change of the leader.
+    /// Local sessions. They survive disconnects and leader changes.
     pub(crate) local: SessionTracker,
-    /// What clients have said last over connections that are closed.
+    /// Unreported session touches from closed connections.
     pub(crate) last_signs: Vec<SessionTouch>,
     pub(crate) next_session: i64,
     next_token: u64,
     pub(crate) asked: BTreeMap<RequestToken, RequestAwaitingReplica>,
-    /// Session and cxid of the writes on their way. The log names a write by them, so there are no two of a name.
+    /// Session and cxid of each in-flight write. The pair identifies a write in the log, so it must be unique.
     pub(crate) in_flight: BTreeSet<(i64, i32)>,
-    /// Who waits until such a name is free again.
+    /// Connections blocked until the in-flight write with the same id completes.
     pub(crate) waiting_for_name: BTreeMap<(i64, i32), ConnectionId>,
-    /// Requests that wait for an answer, of all connections.
+    /// Number of pending requests across all connections.
     pub(crate) outstanding: usize,
     pub(crate) window: RequestWindow,
     pub(crate) watches: Watches<ConnectionId>,
-    /// Connections that are closed and whose watches are still to go.
+    /// Closed connections whose watches have yet to be removed.
     pub(crate) leaving: VecDeque<ConnectionId>,
-    /// Watches of nobody, to be freed beside everything else.
+    /// Orphaned watches, to be freed in the background.
     pub(crate) discarded: Option<Watches<ConnectionId>>,
-    /// To be looked after when the turn has settled, or when there is something to send.
+    /// Connections to process at the end of the iteration or on the next flush.
     pub(crate) changed: Vec<ConnectionId>,
-    /// What this turn has brought about, until it has settled.
+    /// Results of the current iteration, buffered until it ends.
     pub(crate) told: Vec<TurnOutputForClients>,
     words: Vec<(ConnectionId, FourLetterWord, i64)>,
-    /// Tokens of Kerberos that are still to be handed over.
+    /// Kerberos tokens that the driver has yet to take.
     pub(crate) tokens: Vec<(ConnectionId, bytes::Bytes)>,
     pub(crate) requests: QueuedReplicaRequests,
     pub(crate) notices: Vec<ConnectionEvent>,
     pub(crate) is_draining: bool,
-    /// Those who are served may only read.
+    /// Whether the current clients were accepted in read-only mode.
     pub(crate) was_read_only: bool,
-    /// Bytes that are kept for clients, of all connections.
+    /// Bytes buffered across all connections.
     pub(crate) kept_bytes: usize,
     /// `None`: connections have no relays.
     pub(crate) publisher: Option<Publisher>,
@@ -106,25 +106,25 @@ struct Slot {
 pub struct ConnectionSummary<'a> {
     /// The client's address.
     pub address: SocketAddr,
-    /// Its session; 0: none yet.
+    /// Session id, or 0 if there is none yet.
     pub session: i64,
-    /// The session's time-out in milliseconds.
+    /// Session timeout in milliseconds.
     pub timeout: i32,
-    /// Its requests without an answer.
+    /// Number of pending requests.
     pub outstanding: usize,
-    /// What it waits for, and since when.
+    /// Operation name and arrival time of the oldest pending request.
     pub waits_for: Option<(&'static str, Instant)>,
-    /// What Java's selector would wait for: 1 for reading, 4 for writing, 0 while neither.
+    /// The equivalent Java NIO interest ops: 1 for read, 4 for write, 0 for neither.
     pub interest: u32,
-    /// When it is closed unless something comes over it.
+    /// Time at which the connection is closed if it stays idle.
     pub silence_ends: Instant,
-    /// What was counted.
+    /// Traffic and latency statistics.
     pub stats: &'a ConnectionStats,
 }
 
 impl Connections {
-    /// Nobody is connected yet. Sessions count on from `first_session`, see [`zookeeper_wire::session::first_id`], and what is asked of the
-    /// replica from `first_token`.
+    /// Creates an empty table. Session ids start at `first_session` (see [`zookeeper_wire::session::first_id`]), and request
+    /// tokens at `first_token`.
     pub fn new(settings: Settings, first_session: i64, first_token: RequestToken) -> Connections {
         Connections {
             places: Vec::new(),
@@ -162,15 +162,15 @@ impl Connections {
         }
     }
 
-    /// Puts a known bug back.
+    /// Injects a known bug.
     #[cfg(feature = "mutants")]
     pub fn put_back(&mut self, mutant: crate::Mutant) {
         self.mutant = Some(mutant);
     }
 
-    /// A client wants to connect at `now`, which is `wall` for people. `None`: there are too many already.
+    /// Accepts a connection at monotonic time `now` and wall-clock time `wall`. Returns `None` if a connection limit is reached.
     pub fn connect(&mut self, address: SocketAddr, now: Instant, wall: WallTime) -> Option<ConnectionId> {
-        // A socket for both families says of a client of the older one that it is in the newer.
+        // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
         let host = address.ip().to_canonical();
         let address = SocketAddr::new(host, address.port());
         let of_address = self.of_address.get(&host).copied().unwrap_or(0);
@@ -184,7 +184,7 @@ impl Connections {
         };
         if let Some(reason) = refused {
             self.counters.connection_rejected += 1;
-            // One line for the first and then for each thousandth: who is refused comes again at once.
+            // Log only the first of every 1000 rejections, because rejected clients retry immediately.
             if self.counters.connection_rejected % 1000 == 1 {
                 self.notices.push(ConnectionEvent { address, session: 0, reason });
             }
@@ -214,28 +214,28 @@ impl Connections {
         self.places.get_mut(id.place as usize).filter(|place| place.turn == id.turn)?.connection.as_mut()
     }
 
-    /// All connections, in the order of their places.
+    /// Iterates over all connections in slot order.
     pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
         self.places.iter_mut().filter_map(|place| place.connection.as_mut())
     }
 
-    /// All ids, in the order of their places.
+    /// Returns all connection ids in slot order.
     pub(crate) fn ids(&self) -> Vec<ConnectionId> {
         let with_place = self.places.iter().zip(0..);
         with_place.filter(|(at, _)| at.connection.is_some()).map(|(at, place)| ConnectionId { place, turn: at.turn }).collect()
     }
 
-    /// Whether every connection has ended.
+    /// Whether there are no connections.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// How many connections there are.
+    /// Number of connections.
     pub fn len(&self) -> usize {
         self.places.len() - self.free.len()
     }
 
-    /// Requests that wait for an answer.
+    /// Number of pending requests.
     pub fn outstanding(&self) -> usize {
         self.outstanding
     }
@@ -245,7 +245,7 @@ impl Connections {
         &self.watches
     }
 
-    /// Every connection, as `cons` tells of it.
+    /// Summarizes every connection, for `cons`.
     pub fn describe(&self) -> impl Iterator<Item = ConnectionSummary<'_>> {
         self.places.iter().filter_map(|place| place.connection.as_ref()).map(|connection| ConnectionSummary {
             address: connection.address,
@@ -263,23 +263,23 @@ impl Connections {
         })
     }
 
-    /// What was counted over all connections.
+    /// Counters across all connections.
     pub fn counters(&self) -> &MntrCounters {
         &self.counters
     }
 
-    /// What `srvr` tells of it.
+    /// Traffic totals, for `srvr`.
     pub fn totals(&self) -> &SrvrTrafficStats {
         &self.totals
     }
 
-    /// `srst`: counts anew.
+    /// Resets the server-wide counters (`srst`).
     pub fn reset_counters(&mut self) {
         self.counters = MntrCounters::default();
         self.totals.reset();
     }
 
-    /// `crst`: counts anew for each connection.
+    /// Resets the statistics of every connection (`crst`).
     pub fn reset_connections(&mut self) {
         for place in &mut self.places {
             if let Some(connection) = &mut place.connection {
@@ -288,7 +288,7 @@ impl Connections {
         }
     }
 
-    /// Marks a connection as one to be looked after when the turn has settled.
+    /// Schedules a connection for processing at the end of the iteration.
     pub(crate) fn mark(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
         if !connection.is_changed {
@@ -297,7 +297,7 @@ impl Connections {
         }
     }
 
-    /// Lets a client go: what was said to it may still leave, but nothing more is heard or said.
+    /// Starts closing a connection. Buffered output may still be sent, but no further input is read or output added.
     pub(crate) fn close(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
         if connection.stage == ConnectionStage::Closing {
@@ -321,14 +321,14 @@ impl Connections {
         self.mark(id);
     }
 
-    /// The client is gone without a word.
+    /// Handles an unexpected disconnect.
     pub fn lost(&mut self, id: ConnectionId) {
         self.abandon(id);
-        // Its socket is to hear of it.
+        // Make the next flush close the socket.
         self.mark(id);
     }
 
-    /// Whatever was still to be said to it is said to nobody.
+    /// Closes a connection and discards its buffered output.
     pub(crate) fn abandon(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
         connection.output.clear();
@@ -339,7 +339,7 @@ impl Connections {
         self.close(id);
     }
 
-    /// Nothing more is said or heard: the place is free. Its socket counts until it has [left](Connections::left).
+    /// Closes a connection and frees its slot. The socket counts toward the limits until [`Connections::on_socket_closed`].
     pub fn remove(&mut self, id: ConnectionId) {
         self.close(id);
         let Some(connection) = self.places.get_mut(id.place as usize).filter(|place| place.turn == id.turn) else { return };
@@ -349,7 +349,7 @@ impl Connections {
         self.kept_bytes -= gone.kept_bytes;
     }
 
-    /// A socket that was connected from there is closed.
+    /// Records that a socket connected from `address` was closed.
     pub fn left(&mut self, address: SocketAddr) {
         self.count -= 1;
         let host = address.ip().to_canonical();
@@ -361,7 +361,7 @@ impl Connections {
         }
     }
 
-    /// This server serves nobody any more.
+    /// Disconnects all clients when the server stops serving.
     pub(crate) fn close_all(&mut self) {
         self.unwatch_all();
         for id in self.ids() {
@@ -371,7 +371,7 @@ impl Connections {
         self.signs_of_life();
     }
 
-    /// This server is about to end: who has no answer to wait for goes now, the others after it.
+    /// Starts a graceful shutdown. Each connection is closed as soon as it has no pending request.
     pub fn drain(&mut self) {
         self.is_draining = true;
         for id in self.ids() {
@@ -379,7 +379,7 @@ impl Connections {
         }
     }
 
-    /// A word was said.
+    /// Queues a four-letter word for the driver.
     pub(crate) fn on_word(&mut self, id: ConnectionId, word: FourLetterWord, mask: i64) {
         if let Some(connection) = self.get_mut(id) {
             connection.stage = ConnectionStage::Word;
@@ -387,13 +387,14 @@ impl Connections {
         }
     }
 
-    /// The four-letter words that were said since this was last asked, and what came with them: each is to be answered with
-    /// [`Connections::say`].
+    /// Takes the queued four-letter words and their arguments. The caller must respond to each with
+    /// [`Connections::reply_to_word`].
     pub fn take_words(&mut self) -> Vec<(ConnectionId, FourLetterWord, i64)> {
         core::mem::take(&mut self.words)
     }
 
-    /// Answers a word. With `has_more` the rest follows when the client [has read](Connections::next_text) this.
+    /// Sends the response to a four-letter word. If `has_more` is set, send the next chunk when [`Connections::poll_next_chunk`]
+    /// returns true.
     pub fn say(&mut self, id: ConnectionId, text: &str, has_more: bool) {
         let Some(connection) = self.get_mut(id) else { return };
         connection.output.extend_from_slice(text.as_bytes());
@@ -406,7 +407,7 @@ impl Connections {
         self.mark(id);
     }
 
-    /// Whether it is time for the rest of the answer to a word.
+    /// Whether the client is ready for the next chunk of the response to a four-letter word.
     pub fn next_text(&mut self, id: ConnectionId, now: Instant) -> bool {
         let Some(connection) = self.get_mut(id).filter(|connection| connection.has_more_text && connection.has_room()) else {
             return false;
@@ -416,24 +417,23 @@ impl Connections {
         true
     }
 
-    /// What clients want of the replica since this was last asked.
+    /// Takes the requests queued for the replica.
     pub fn take_requests(&mut self) -> QueuedReplicaRequests {
         core::mem::take(&mut self.requests)
     }
 
-    /// What befell connections since this was last asked.
+    /// Takes the queued connection events.
     pub fn take_notices(&mut self) -> Vec<ConnectionEvent> {
         core::mem::take(&mut self.notices)
     }
 
-    /// A name for what is asked of the replica.
     pub(crate) fn token(&mut self) -> RequestToken {
         let token = RequestToken(self.next_token);
         self.next_token += 1;
         token
     }
 
-    /// The session of a connection. `None`: it is closed.
+    /// Returns a connection's session id, or `None` if the connection is closed.
     pub fn session_of(&self, id: ConnectionId) -> Option<i64> {
         self.get(id).filter(|connection| connection.stage != ConnectionStage::Closing).map(|connection| connection.session)
     }

@@ -1,41 +1,41 @@
-//! Counters over all connections, under ZooKeeper's names.
+//! Server-wide counters, named as in ZooKeeper.
 
 use crate::{AvgMinMax, Distribution, PacketSizes};
 
 /// Counters since startup or `srst`.
 #[derive(Clone, Debug, Default)]
 pub struct MntrCounters {
-    /// Bytes that clients sent.
+    /// Bytes received from clients.
     pub bytes_received_count: u64,
     /// Bytes of replies.
     pub response_bytes: u64,
     /// Bytes of watch events.
     pub watch_bytes: u64,
-    /// Clients that asked for a session, new or old.
+    /// Connect requests, for new or existing sessions.
     pub connection_request_count: u64,
-    /// Clients that came with a session of theirs.
+    /// Connect requests that resume a session.
     pub connection_revalidate_count: u64,
-    /// Connections that were not let in: too many.
+    /// Connections rejected because of a connection limit.
     pub connection_rejected: u64,
-    /// Connections whose client went away without a word.
+    /// Connections dropped unexpectedly by the client.
     pub connection_drop_count: u64,
-    /// Connections that were closed since nothing came over them for too long.
+    /// Connections closed by the idle timeout.
     pub sessionless_connections_expired: u64,
-    /// Connections that were closed while this server served nobody.
+    /// Connections closed because the server was not serving.
     pub cnxn_closed_without_zk_server_running: u64,
-    /// Requests whose bytes could not be understood, or were too many.
+    /// Requests rejected as malformed or oversized.
     pub large_requests_rejected: u64,
-    /// Watchers that heard that a node was created, for each such node.
+    /// Watchers notified per node creation.
     pub node_created_watch_count: Distribution,
-    /// Watchers that heard that a node was deleted.
+    /// Watchers notified per node deletion.
     pub node_deleted_watch_count: Distribution,
-    /// Watchers that heard that a node's data changed.
+    /// Watchers notified per data change.
     pub node_changed_watch_count: Distribution,
-    /// Watchers that heard that a node's children changed.
+    /// Watchers notified per change to a node's children.
     pub node_children_watch_count: Distribution,
-    /// Milliseconds from a read's arrival to its answer.
+    /// Read latency in milliseconds.
     pub readlatency: Distribution,
-    /// Milliseconds from a write's arrival to its answer.
+    /// Write latency in milliseconds.
     pub updatelatency: Distribution,
 }
 
@@ -46,9 +46,9 @@ pub struct SrvrTrafficStats {
     pub received: u64,
     /// Packets to clients.
     pub sent: u64,
-    /// Milliseconds from a request's arrival to its answer.
+    /// Request latency in milliseconds.
     pub latency: AvgMinMax,
-    /// Clients that did not show who they are. Not reset.
+    /// Authentication failures. Never reset.
     pub auth_failed: u64,
     /// Bytes of replies and events.
     pub response_bytes: PacketSizes,
@@ -59,7 +59,6 @@ impl SrvrTrafficStats {
         *self = SrvrTrafficStats { auth_failed: self.auth_failed, ..SrvrTrafficStats::default() };
     }
 
-    /// A packet of so many bytes is on its way.
     pub(crate) fn sends(&mut self, bytes: usize) {
         self.response_bytes.add(bytes);
         self.sent += 1;

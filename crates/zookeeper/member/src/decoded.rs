@@ -1,8 +1,8 @@
-//! Decodes a client's writes on the client's thread, so that the server's thread does not have to.
+//! Decodes writes on the client's thread to offload the server's thread.
 //!
-//! The bytes are passed on all the same, and the connection alone decides where a frame begins and whether it is taken. If a write was
-//! decoded at that very place, the connection uses it. Otherwise it decodes the frame itself, with the same result: a frame that was cut
-//! by a read, one that had to wait for an earlier request, and those for which there was no room.
+//! The raw bytes are still forwarded, and only the connection decides where a frame starts and whether to accept it. If a write
+//! was decoded at exactly that offset, the connection uses it. Otherwise it decodes the frame itself, with the same result. That
+//! happens if the frame was split across reads, had to wait for an earlier request, or did not fit in the queue.
 
 use crate::request::{decode_request, is_write};
 use crate::{ConnectionId, Connections};
@@ -10,17 +10,17 @@ use alloc::collections::VecDeque;
 use znodes::WriteOp;
 use zookeeper_wire::client::{RequestBody, RequestWithHeader};
 
-/// Once a queue takes this much memory, no write is added.
+/// Memory limit for a queue of decoded writes.
 const DECODED_BYTES_MAX: usize = 128 << 10;
 
-/// Follows the frames of one client.
+/// Tracks frame boundaries in one client's stream and decodes its writes.
 #[derive(Debug)]
 pub struct WriteDecoder {
     frame_bytes_max: usize,
-    /// What has come of the next frame's length.
+    /// The part of the next length prefix received so far.
     length: u32,
     length_bytes: usize,
-    /// What is left of the current frame.
+    /// Bytes remaining in the current frame.
     skipped_bytes: usize,
 }
 
@@ -33,20 +33,21 @@ pub struct DecodedWrites {
 
 #[derive(Debug)]
 struct DecodedWrite {
-    /// The offset of its frame's length: at first in the bytes that were decoded, from the relay on among all bytes passed to the server.
+    /// Offset of the frame's length prefix. Initially relative to the decoded buffer; the relay rebases it onto the stream
+    /// forwarded to the server.
     at: u64,
-    /// About how much memory it takes.
+    /// Approximate memory usage.
     bytes: usize,
     call: RequestWithHeader,
 }
 
 impl WriteDecoder {
-    /// For a new connection of a server with this [limit](crate::Settings::frame_bytes_max).
+    /// Creates a decoder for a new connection, given the server's [frame size limit](crate::Settings::frame_bytes_max).
     pub fn new(frame_bytes_max: usize) -> WriteDecoder {
         WriteDecoder { frame_bytes_max, length: 0, length_bytes: 0, skipped_bytes: 0 }
     }
 
-    /// The writes that lie whole in the client's next bytes, for [`crate::ConnectionRelay::receive`].
+    /// Decodes the writes that are fully contained in `bytes`, for [`crate::ConnectionRelay::receive`].
     pub fn decode(&mut self, bytes: &[u8]) -> DecodedWrites {
         let (mut decoded, mut rest) = (DecodedWrites::default(), bytes);
         loop {
@@ -61,7 +62,7 @@ impl WriteDecoder {
                 && let Ok(call) = decode_request(frame, self.frame_bytes_max)
                 && let RequestBody::Write(write) = &call.request
             {
-                // The frame is kept for its data, and its texts are copied.
+                // Count the frame twice: the data references it, and the strings are copied.
                 decoded.push(DecodedWrite { at: at as u64, bytes: 2 * length + weight(write), call });
             }
         }
@@ -91,13 +92,13 @@ fn weight(write: &WriteOp) -> usize {
 }
 
 impl DecodedWrites {
-    /// The memory that they take.
+    /// Approximate memory usage.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Adds those of `later` that there is room for. Drops those before the offset `from`, and moves the rest so that `from`
-    /// becomes `to`.
+    /// Appends the writes of `later` that fit. Drops those before offset `from`, and rebases the rest so that `from` becomes
+    /// `to`.
     pub(crate) fn append(&mut self, later: DecodedWrites, from: u64, to: u64) {
         for write in later.writes.into_iter().filter(|write| write.at >= from) {
             if !self.has_room() {
@@ -107,7 +108,7 @@ impl DecodedWrites {
         }
     }
 
-    /// The write whose frame begins `at` this place, if it is here. Earlier ones are dropped.
+    /// Takes the write whose frame starts at `offset`, if any. Drops earlier writes.
     pub(crate) fn take(&mut self, at: u64) -> Option<RequestWithHeader> {
         let mut found = None;
         while self.writes.front().is_some_and(|write| write.at <= at)
@@ -117,7 +118,7 @@ impl DecodedWrites {
             found = (write.at == at).then_some(write.call);
         }
         if self.writes.is_empty() {
-            // An idle connection keeps no memory.
+            // Release the allocation, in case the connection goes idle.
             self.writes = VecDeque::new();
         }
         found
@@ -134,8 +135,8 @@ impl DecodedWrites {
 }
 
 impl Connections {
-    /// Takes the writes that a connection's [relay](crate::ConnectionRelay::take_decoded) has. Call it before their bytes are
-    /// [received](Connections::receive).
+    /// Adds decoded writes from a connection's [relay](crate::ConnectionRelay::take_decoded). Call this before passing their
+    /// bytes to [`Connections::receive`].
     pub fn add_decoded(&mut self, id: ConnectionId, writes: DecodedWrites) {
         match self.get_mut(id) {
             Some(connection) if connection.decoded.writes.is_empty() => connection.decoded = writes,

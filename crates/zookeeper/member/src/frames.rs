@@ -8,7 +8,7 @@ use zookeeper_wire::words::FourLetterWord;
 const GREETING_BYTES_MAX: usize = 4096;
 
 impl Connections {
-    /// A client sent this.
+    /// Processes bytes received from a client.
     pub fn receive(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) {
         self.act(view, |it| it.on_bytes(view, id, bytes));
     }
@@ -32,7 +32,7 @@ impl Connections {
         }
     }
 
-    /// Goes on with what a client has sent before.
+    /// Resumes processing a connection's buffered input.
     pub(crate) fn proceed(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         let Some(connection) = self.get_mut(id).filter(|connection| !connection.input.is_empty()) else { return };
         let mut input = core::mem::take(&mut connection.input);
@@ -44,8 +44,8 @@ impl Connections {
         }
     }
 
-    /// Takes whole frames off `bytes` as long as the next one may be looked at, and says how many bytes are done with. `bytes` must end at
-    /// `received_bytes`: a frame's offset is computed from that.
+    /// Processes complete frames until one has to wait, and returns the number of bytes consumed. `bytes` must end at stream
+    /// offset `received_bytes`, from which frame offsets are computed.
     fn take(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
         let mut used = 0;
         loop {
@@ -107,7 +107,7 @@ impl Connections {
         }
     }
 
-    /// The client's bytes are no frames, or too large a one (Java: `NIOServerCnxn.readLength`).
+    /// Handles a negative or oversized frame length (Java: `NIOServerCnxn.readLength`).
     fn on_len_error(&mut self, id: ConnectionId, length: i32) {
         let most = self.settings.frame_bytes_max;
         self.note(id, ConnectionEventKind::FrameLength { length, most });
@@ -116,13 +116,13 @@ impl Connections {
     }
 }
 
-/// Whether these bytes begin with a frame, or with something that will never be one.
+/// Whether `bytes` starts with a complete frame or an invalid length.
 pub(crate) fn holds_frame(bytes: &[u8]) -> bool {
     let Some((length, rest)) = bytes.split_first_chunk::<4>() else { return false };
     usize::try_from(i32::from_be_bytes(*length)).map_or(true, |length| rest.len() >= length)
 }
 
-/// The eight bytes behind `stmk`; 0 behind other words. `None`: they are still to come.
+/// Returns the 8-byte mask after `stmk`, or 0 for other words. Returns `None` if the mask is incomplete.
 fn mask_behind(word: FourLetterWord, bytes: &[u8]) -> Option<i64> {
     match word {
         FourLetterWord::SetTraceMask => bytes[4..].first_chunk().map(|mask| i64::from_be_bytes(*mask)),

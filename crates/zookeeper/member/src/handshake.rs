@@ -11,7 +11,7 @@ use zookeeper_wire::client::{ConnectRequest, ConnectResponse};
 use zookeeper_wire::{opcode, session};
 
 impl Connections {
-    /// A client's first frame (Java: `ZooKeeperServer.processConnectRequest`).
+    /// Handles a client's first frame (Java: `ZooKeeperServer.processConnectRequest`).
     pub(crate) fn on_connect_request(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) {
         let Ok(request) = ConnectRequest::decode(&Bytes::copy_from_slice(frame)) else { return self.close(id) };
         self.counters.connection_request_count += 1;
@@ -19,7 +19,7 @@ impl Connections {
         let Some(connection) = self.get_mut(id) else { return };
         connection.knows_read_only = request.read_only.is_some();
         if request.last_zxid_seen > view.zxid_max {
-            // It would see time go back: it must find a server that is further.
+            // The client would observe older state. It must connect to a more up-to-date server.
             self.note_of_session(
                 id,
                 request.session,
@@ -35,7 +35,7 @@ impl Connections {
         if request.session == 0 {
             return self.begin_session(view, id);
         }
-        // Java closes the session's other connection before it checks the password. So there any client could close any other's connection.
+        // Java closes the session's existing connection before checking the password, which lets any client disconnect any other.
         if request.password != session::password(request.session)[..] {
             self.note_of_session(id, request.session, ConnectionEventKind::IncorrectPassword);
             return self.refuse_session(id, request.session);
@@ -43,12 +43,12 @@ impl Connections {
         self.resume_session(view, id, request.session);
     }
 
-    /// A client's first frame, to a server that finds no leader (Java: `ReadOnlyZooKeeperServer`). The session that it gets is known here
-    /// only. Java gives it one if localSessionsEnabled is set, too.
+    /// Handles a connect request while there is no leader (Java: `ReadOnlyZooKeeperServer`). The new session is local. Java also
+    /// requires localSessionsEnabled for this.
     fn connect_reader(&mut self, view: &ServerView<'_>, id: ConnectionId, request: &ConnectRequest) {
         let lives = view.tree.session_timeout(request.session).is_some() || self.local.knows(request.session);
         if request.read_only != Some(true) || lives {
-            // It is to look for a server that can write, with its session if it has one.
+            // Make the client look for a read-write server, keeping its session if it has one.
             return self.close(id);
         }
         if request.session != 0 {
@@ -95,7 +95,7 @@ impl Connections {
         self.requests.notes.push(SessionNote::Revalidate { session, timeout });
     }
 
-    /// The leader has said whether a session lives.
+    /// Handles the leader's response to a session revalidation.
     pub(crate) fn heard_of_session(&mut self, note: SessionNote) {
         let SessionNote::Revalidated { session, valid } = note else { return };
         let Some(&id) = self.by_session.get(&session) else { return };
@@ -109,7 +109,7 @@ impl Connections {
         }
     }
 
-    /// The client has its session.
+    /// Completes the handshake by sending the connect response.
     pub(crate) fn open_session(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
         connection.stage = ConnectionStage::Open;
@@ -120,7 +120,7 @@ impl Connections {
         self.count_greeting(id);
     }
 
-    /// The client's session is over, or is not its own. It hears so, and is let go.
+    /// Reports an expired session or a wrong password to the client, and disconnects it.
     pub(crate) fn refuse_session(&mut self, id: ConnectionId, session: i64) {
         let Some(connection) = self.get_mut(id) else { return };
         let read_only = connection.knows_read_only.then_some(false);
@@ -138,7 +138,7 @@ impl Connections {
         self.mark(id);
     }
 
-    /// Leaves a write with the member; its answer has its turn after those of all that wait already.
+    /// Submits a write to the replica, and queues its reply behind the connection's pending requests.
     pub(crate) fn write(
         &mut self,
         view: &ServerView<'_>,
@@ -156,7 +156,7 @@ impl Connections {
         self.requests.writes.push((token, request));
     }
 
-    /// Lets a request wait for its turn.
+    /// Appends a request to the connection's queue.
     pub(crate) fn wait(&mut self, id: ConnectionId, waiting: WaitingRequest) {
         if let Some(connection) = self.get_mut(id) {
             connection.wait(waiting);
@@ -164,7 +164,7 @@ impl Connections {
         }
     }
 
-    /// What was begun goes on before anything else.
+    /// Puts a partially processed request back at the head of the queue.
     pub(crate) fn wait_first(&mut self, id: ConnectionId, waiting: WaitingRequest) {
         if let Some(connection) = self.get_mut(id) {
             connection.wait(waiting);
@@ -173,7 +173,7 @@ impl Connections {
         }
     }
 
-    /// A write that began a session has ended.
+    /// Handles the result of a createSession write.
     pub(crate) fn session_begun(
         &mut self,
         id: ConnectionId,
@@ -182,7 +182,7 @@ impl Connections {
         zxid: i64,
         response: &znodes::Response,
     ) {
-        // The client already had this session as a local one. It has just become known to the whole ensemble (see `local`).
+        // If the connection is already open, this was the upgrade of a local session (see `local`).
         let was_local = self.get(id).is_some_and(|connection| connection.stage == ConnectionStage::Open);
         match response {
             Ok(_) if was_local => {}

@@ -1,24 +1,24 @@
-//! The client-facing logic of a ZooKeeper server, without IO: bytes in, bytes out.
+//! The client-facing logic of a ZooKeeper server, without I/O.
 //!
-//! A server consists of its replica, which decides what is written and when, and [`Connections`], which tracks what each client is owed.
-//! Neither has a socket, a clock or a thread. The driver (the server or the simulator) passes in what clients send, and ends each turn of
-//! the replica here. [`turn`] defines the order.
+//! A server consists of a replica, which orders and applies writes, and [`Connections`], which tracks each client's pending
+//! replies. Neither owns a socket, a clock or a thread. The driver (the server or the simulator) feeds in client input, and
+//! finishes each iteration of the replica here. [`iteration`] defines the order of the calls.
 //!
 //! ```text
-//!   receive ──▶ frames ──▶ handshake                    a session: createSession, or the leader's word that it lives
+//!   receive ──▶ frames ──▶ handshake                    createSession, or revalidation by the leader
 //!                  │
 //!                  ▼
-//!               request ──▶ read                        from the tree, at once
-//!                  │   └──▶ watching                    one-shot and lasting watches
-//!                  └──────▶ QueuedReplicaRequests       writes and sync, for the replica; what comes of them: `turn`, `answer`
-//!   Sockets ◀── send ◀── output, in the order of the requests
+//!               request ──▶ read                        served immediately from the tree
+//!                  │   └──▶ watching                    one-shot and persistent watches
+//!                  └──────▶ QueuedReplicaRequests       writes and syncs for the replica; results: `iteration`, `reply`
+//!   Sockets ◀── send ◀── output, in request order
 //! ```
 //!
-//! Replies leave a connection in the order of its requests. A session's reads wait for its own earlier writes and are then answered from the
-//! tree without a detour.
+//! Each connection gets its replies in request order. A read waits for the session's earlier writes, and is then served from the
+//! local tree.
 //!
-//! A socket may be on another thread. Then a [`ConnectionRelay`] stands between it and the connection, and answers simple reads from what is
-//! [`PublishedNodes`]. A [`WriteDecoder`] decodes writes there.
+//! If a socket lives on another thread, a [`ConnectionRelay`] sits between it and the connection, and serves simple reads from
+//! the [`PublishedNodes`]. A [`WriteDecoder`] decodes writes on that thread.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -75,17 +75,17 @@ pub use view::{ServerView, last_told};
 #[cfg(feature = "mutants")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mutant {
-    /// At the end of a turn, replies are sent before watch events.
+    /// At the end of an iteration, replies are sent before watch events.
     AnswersBeforeWatches,
-    /// A read does not wait for what its session has written before.
+    /// A read does not wait for the session's earlier writes.
     ReadsPassWrites,
-    /// A leader looks who has expired before it has heard of its own clients.
+    /// The leader expires sessions before it has collected session touches from its own clients.
     ExpiresUnheard,
     /// Changed nodes are withdrawn only after replies and watch events were sent.
     WithdrawsAfterAnswers,
-    /// A zxid is published before the watch events up to it are on their way.
+    /// A zxid is published before the watch events up to that zxid are sent.
     PublishesBeforeEvents,
-    /// Reads that a relay answers do not keep a session alive.
+    /// Reads served by a relay do not keep the session alive.
     IgnoresRelayedReads,
 }
 

@@ -1,8 +1,9 @@
-//! Sessions that only this server knows (`localSessionsEnabled`). They begin, live and end here, without the leader. What their clients
-//! write goes to the leader like any other write. Java: `UpgradeableSessionTracker`, `LocalSessionTracker`.
+//! Local sessions (`localSessionsEnabled`). This server creates, tracks and expires them without involving the leader. Their
+//! writes are forwarded as usual. Java: `UpgradeableSessionTracker`, `LocalSessionTracker`.
 //!
-//! An ephemeral node ends with its session, so the whole ensemble has to know that session. With `localSessionsUpgradingEnabled` the server
-//! announces it to the leader just before the node is created. Without, the node is refused (Java: `QuorumZooKeeperServer.checkUpgradeSession`).
+//! An ephemeral node is deleted with its session, so it requires a global session. With `localSessionsUpgradingEnabled`, the
+//! server upgrades the session just before creating the node. Otherwise the create is rejected (Java:
+//! `QuorumZooKeeperServer.checkUpgradeSession`).
 
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
@@ -11,26 +12,26 @@ use znodes::{ClientWriteRequest, CreateMode, ErrorCode, MultiOpResult, OpRespons
 use zookeeper_wire::client::{encode_answer, encode_header};
 use zookeeper_wire::opcode;
 
-/// The number of the request that makes a session known to the whole ensemble (Java: `makeUpgradeRequest`).
+/// The xid of the request that upgrades a session (Java: `makeUpgradeRequest`).
 const UPGRADE_XID: i32 = 0;
 
 /// How a write from a local session is handled.
 pub(crate) enum LocalWriteAction {
-    /// It goes to the leader.
+    /// Forward the write to the leader.
     Forward,
-    /// It has to wait where it is.
+    /// Leave the write in the input buffer and retry later.
     Wait,
-    /// It was answered.
+    /// The reply is already queued.
     Answered,
 }
 
 impl Connections {
-    /// The sessions that only this server knows.
+    /// Returns the tracker for local sessions.
     pub fn local_sessions(&self) -> &SessionTracker {
         &self.local
     }
 
-    /// Looks at a write that a client with a local session asks for.
+    /// Decides how to handle a write, upgrading a local session if necessary.
     pub(crate) fn write_locally(
         &mut self,
         view: &ServerView<'_>,
@@ -65,12 +66,12 @@ impl Connections {
         LocalWriteAction::Forward
     }
 
-    /// Ends the local sessions whose clients were silent for too long.
+    /// Expires the local sessions that have timed out.
     pub(crate) fn expire_local(&mut self, now: Instant) {
         if self.local.is_empty() {
             return;
         }
-        // What is said of other sessions waits for the leader.
+        // Apply the touches of local sessions, and keep the rest for the leader.
         self.last_signs = self.signs_of_life();
         for session in self.local.expire(now) {
             self.local.remove(session);
@@ -83,7 +84,7 @@ impl Connections {
     }
 }
 
-/// Whether it creates an ephemeral node.
+/// Whether the write creates an ephemeral node.
 fn needs_global_session(write: &WriteOp) -> bool {
     match write {
         WriteOp::Create { mode, .. } => matches!(mode, CreateMode::Ephemeral { .. }),
@@ -92,7 +93,7 @@ fn needs_global_session(write: &WriteOp) -> bool {
     }
 }
 
-/// The answer to a write that creates an ephemeral node. Of a multi nothing is done: the first such node is what failed.
+/// Builds the error response for an ephemeral create. A multi fails atomically, at its first ephemeral create.
 fn refusal(write: &WriteOp) -> Response {
     let error = ErrorCode::EphemeralOnLocalSession;
     let WriteOp::Multi(ops) = write else { return Err(error) };

@@ -1,6 +1,7 @@
-//! SASL logins of clients, and enforcement of authentication.
+//! SASL client authentication, and enforcement of required schemes.
 //!
-//! DIGEST-MD5 is judged here. Tokens of Kerberos need keys in files, so they are handed to the driver, which brings back a [`KerberosOutcome`].
+//! DIGEST-MD5 is verified here. Kerberos needs keytab files, so its tokens are passed to the driver, which returns a
+//! [`KerberosOutcome`].
 
 use crate::connection::{Connection, ConnectionStage};
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
@@ -19,24 +20,24 @@ use zookeeper_wire::opcode;
 
 const SCHEME: &str = "sasl";
 
-/// How clients log in, and whether they have to.
+/// Client authentication settings.
 #[derive(Clone, Default)]
 pub struct LoginSettings {
-    /// The passwords of those who may log in with DIGEST-MD5. `None`: DIGEST-MD5 is off.
+    /// DIGEST-MD5 passwords by user name. `None` disables DIGEST-MD5.
     pub users: Option<BTreeMap<String, String>>,
-    /// Clients log in with Kerberos, and not with passwords.
+    /// Whether clients authenticate with Kerberos instead of passwords.
     pub by_tickets: bool,
-    /// superUser, superUser.N: these may do everything.
+    /// superUser, superUser.N: users with all permissions.
     pub super_users: Vec<String>,
-    /// enforce.auth.schemes: a client is served only if it is known by one of these schemes. Empty: everybody is.
+    /// enforce.auth.schemes: clients must authenticate with one of these schemes. If empty, authentication is optional.
     pub required: Vec<String>,
-    /// allowSaslFailedClients: a client that fails to log in may stay, as nobody.
+    /// allowSaslFailedClients: a client that fails SASL stays connected, unauthenticated.
     pub failed_may_stay: bool,
-    /// What no client can guess. Challenges are made of it.
+    /// Unpredictable secret from which challenge nonces are derived.
     pub secret: [u8; 16],
 }
 
-/// Without a password.
+/// Omits passwords and the secret.
 impl core::fmt::Debug for LoginSettings {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let users: Option<Vec<&String>> = self.users.as_ref().map(|users| users.keys().collect());
@@ -54,30 +55,30 @@ impl core::fmt::Debug for LoginSettings {
 /// The result of verifying a Kerberos token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KerberosOutcome {
-    /// The client is sent this token, and answers with another one.
+    /// A token for the client, which responds with another.
     Asks(Vec<u8>),
-    /// It has logged in, and is known by this name.
+    /// The client authenticated under this name.
     Proven(String),
-    /// It has failed to, for this reason.
+    /// Authentication failed for this reason.
     Refused(String),
 }
 
 /// The stage of a client's login.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) enum LoginStage {
-    /// It is to send its first token, or its next one of Kerberos.
+    /// Waiting for the first token, or the next Kerberos token.
     #[default]
     Begins,
-    /// It is to answer the challenge with this nonce.
+    /// Waiting for the response to the challenge with this nonce.
     Challenged(String),
-    /// The driver has the token of this request. What the client asks next waits for the verdict: it depends on who asks.
+    /// The driver is verifying this request's token. Later requests wait, because they depend on the client's identity.
     Judged { xid: i32 },
-    /// It has logged in, or failed to. There is no second time (Java: "Server at illegal state").
+    /// Authentication succeeded or failed, and cannot be repeated (Java: "Server at illegal state").
     Over,
 }
 
 impl Connections {
-    /// A step of SASL (Java: `ZooKeeperServer.processSasl`).
+    /// Handles one SASL step (Java: `ZooKeeperServer.processSasl`).
     pub(crate) fn log_in(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, token: &Bytes) {
         let by_tickets = self.settings.logins.by_tickets;
         if self.settings.logins.users.is_none() && !by_tickets {
@@ -100,8 +101,8 @@ impl Connections {
                 let users = self.settings.logins.users.as_ref();
                 CLIENTS.judge(&nonce, token, |user| users?.get(user).map(String::as_str))
             }
-            LoginStage::Judged { .. } => unreachable!("a client is not heard while its token is judged"),
-            LoginStage::Over => Err("it has logged in already, or failed to"),
+            LoginStage::Judged { .. } => unreachable!("input is paused while a token is being verified"),
+            LoginStage::Over => Err("the SASL exchange has already finished"),
         };
         match judged {
             Ok(proven) => self.admit(view, id, xid, proven.user, Some(proven.reply.as_bytes())),
@@ -114,12 +115,12 @@ impl Connections {
         !self.tokens.is_empty()
     }
 
-    /// The tokens of Kerberos that came since this was last asked. Each client waits until its own is [judged](Connections::judged).
+    /// Takes the queued Kerberos tokens. Each client is paused until [`Connections::on_token_verified`] is called for it.
     pub fn take_tokens(&mut self) -> Vec<(ConnectionId, Bytes)> {
         core::mem::take(&mut self.tokens)
     }
 
-    /// Answers a client's token, and goes on with what it has sent since.
+    /// Replies to a client's token and resumes processing its input.
     pub fn judged(&mut self, view: &ServerView<'_>, id: ConnectionId, verdict: KerberosOutcome) {
         self.act(view, |it| {
             let Some(connection) = it.get_mut(id).filter(|connection| connection.stage == ConnectionStage::Open) else { return };
@@ -127,7 +128,7 @@ impl Connections {
             connection.login = if matches!(verdict, KerberosOutcome::Asks(_)) { LoginStage::Begins } else { LoginStage::Over };
             match verdict {
                 KerberosOutcome::Asks(token) => it.answer_in_turn(view, id, false, |out| encode_sasl(xid, Some(&token), out)),
-                // Java's client waits for this answer without a token (`ZooKeeperSaslClient.respondToServer`).
+                // The Java client waits for this final reply, which has no token (`ZooKeeperSaslClient.respondToServer`).
                 KerberosOutcome::Proven(name) => it.admit(view, id, xid, name, None),
                 KerberosOutcome::Refused(why) => it.refuse_login(view, id, xid, &why),
             }
@@ -143,7 +144,7 @@ impl Connections {
             ids.push(Id { scheme: "super".to_owned(), id: String::new() });
         }
         if self.get(id).is_none_or(|connection| !connection.may_also_be(&ids)) {
-            return self.refuse_login(view, id, xid, "one client cannot be so many");
+            return self.refuse_login(view, id, xid, "the connection's identities exceed the count or size limit");
         }
         self.note(id, ConnectionEventKind::Authenticated { scheme: SCHEME.to_owned() });
         if let Some(connection) = self.get_mut(id) {
@@ -163,7 +164,7 @@ impl Connections {
         self.answer_in_turn(view, id, true, |out| encode_sasl_failure(xid, error.number(), out));
     }
 
-    /// No two connections get the same, and nobody knows it before.
+    /// Returns an unpredictable nonce that is unique to the connection.
     fn nonce(&self, id: ConnectionId) -> String {
         let place = [id.place.to_be_bytes(), id.turn.to_be_bytes()].concat();
         let session = self.get(id).map_or(0, |connection| connection.session).to_be_bytes();
@@ -187,7 +188,7 @@ impl Connections {
         false
     }
 
-    /// Whether a client is known by one of the schemes that are required, if any are.
+    /// Whether the client has authenticated with a required scheme, or none is required.
     pub(crate) fn has_required_login(&self, connection: &Connection) -> bool {
         let required = &self.settings.logins.required;
         required.is_empty() || connection.ids.iter().any(|id| required.contains(&id.scheme))

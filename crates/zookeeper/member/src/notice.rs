@@ -9,98 +9,98 @@ use replica::Refusal;
 /// An event on a client's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectionEvent {
-    /// The client's.
+    /// The client's address.
     pub address: SocketAddr,
-    /// Its session; 0: none.
+    /// Session id, or 0 if there is none.
     pub session: i64,
-    /// What.
+    /// The kind of event.
     pub reason: ConnectionEventKind,
 }
 
 /// The cause of a connection event.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConnectionEventKind {
-    /// It was not let in: there are as many already as there may be.
+    /// Rejected: the total connection limit is reached.
     TooMany {
-        /// As many.
+        /// The value of maxCnxns.
         most: usize,
     },
-    /// Likewise, of its address.
+    /// Rejected: the per-address connection limit is reached.
     TooManyOfAddress {
-        /// As many.
+        /// The value of maxClientCnxns.
         most: usize,
     },
-    /// It has seen more than this server.
+    /// The client has seen a later zxid than this server.
     SeenMore {
-        /// What it has seen.
+        /// The client's last seen zxid.
         seen: i64,
-        /// What this server tells.
+        /// The last zxid that this server reports.
         ours: i64,
     },
-    /// It does not know its session's password.
+    /// The session password is wrong.
     IncorrectPassword,
-    /// It has its session.
+    /// The session was created or resumed.
     SessionEstablished {
-        /// With this time-out in milliseconds.
+        /// Negotiated timeout in milliseconds.
         timeout: i32,
     },
-    /// Its session is over, or was never there.
+    /// The session has ended or never existed.
     InvalidSession,
-    /// Its session, which only this server knew, is over: it was silent for too long.
+    /// A local session expired.
     Expired {
-        /// For so many milliseconds.
+        /// Session timeout in milliseconds.
         timeout: i32,
     },
-    /// It has shown who it is.
+    /// The client authenticated.
     Authenticated {
-        /// In this scheme.
+        /// The authentication scheme.
         scheme: String,
     },
-    /// It has not.
+    /// The client failed to authenticate.
     AuthenticationFailed {
-        /// In this scheme.
+        /// The authentication scheme.
         scheme: String,
-        /// Why.
+        /// The cause of the failure.
         why: String,
     },
-    /// It asks for something without having shown who it is, which is required.
+    /// The client sent a request without the required authentication.
     Unknown,
-    /// It announced a frame that is none, or too long.
+    /// The frame length is negative or too large.
     FrameLength {
-        /// So long.
+        /// The advertised length.
         length: i32,
-        /// The longest there may be.
+        /// Maximum frame size.
         most: usize,
     },
-    /// Its request cannot be understood.
+    /// The request could not be decoded.
     Malformed(zookeeper_wire::Malformed),
-    /// It asks for an operation that there is not.
+    /// The client requested an unknown operation.
     Unimplemented {
-        /// The operation's number.
+        /// The opcode.
         op: i32,
     },
-    /// A reply turned out longer than any may be.
+    /// A reply exceeded the size limit.
     ReplyTooLong {
-        /// So long.
+        /// Size of the reply.
         bytes: usize,
-        /// The longest there may be.
+        /// Maximum reply size.
         most: usize,
     },
-    /// Nobody knows what became of its request.
+    /// The outcome of a request is unknown.
     NoAnswer {
-        /// The operation's number.
+        /// The opcode.
         op: i32,
-        /// Why.
+        /// The error from the replica.
         refusal: Refusal,
     },
-    /// It does not read what its watches tell it.
+    /// The client is not reading its watch events.
     EventsUnread {
-        /// So much waited for it.
+        /// Bytes buffered for the client.
         bytes: usize,
     },
-    /// Clients let more pile up than there is memory for, and it has more than others.
+    /// Client buffers exceed the server-wide limit, and this connection's are large.
     OutOfMemory {
-        /// So much waited for it.
+        /// Bytes buffered for the client.
         bytes: usize,
     },
     /// The connection is closed.
@@ -110,7 +110,7 @@ pub enum ConnectionEventKind {
 /// The log level of an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Severity {
-    /// For the operator of the server.
+    /// Needs the operator's attention.
     Warning,
     /// For tracing what happened to a client.
     Information,
@@ -119,7 +119,7 @@ pub enum Severity {
 }
 
 impl ConnectionEventKind {
-    /// Who should read it.
+    /// Returns the log level.
     pub fn weight(&self) -> Severity {
         match self {
             ConnectionEventKind::TooMany { .. }
@@ -144,7 +144,7 @@ impl ConnectionEventKind {
     }
 }
 
-/// As Java's servers say it, where they do.
+/// Uses Java ZooKeeper's wording where it has an equivalent message.
 impl fmt::Display for ConnectionEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ConnectionEvent { address, session, reason } = self;
@@ -165,30 +165,31 @@ impl fmt::Display for ConnectionEvent {
             ConnectionEventKind::Authenticated { .. } => f.write_str("auth success"),
             ConnectionEventKind::AuthenticationFailed { why, .. } => write!(f, "Authentication failed: {why}"),
             ConnectionEventKind::Unknown => f.write_str(
-                "a client asks without having shown who it is, which enforce.auth.schemes or sessionRequireClientSASLAuth requires; its \
-                 connection is closed",
+                "closing connection: the client sent a request without the authentication required by enforce.auth.schemes \
+                 or sessionRequireClientSASLAuth",
             ),
             ConnectionEventKind::FrameLength { length, most } => write!(
                 f,
                 "Len error. A message with advertised length of {length} is either a malformed message or too large to process \
                  (length is greater than jute.maxbuffer={most}); the connection is closed"
             ),
-            ConnectionEventKind::Malformed(why) => write!(f, "a client's request is none ({why}); its connection is closed"),
-            ConnectionEventKind::Unimplemented { op } => write!(f, "a client asks for operation {op}, which there is not"),
+            ConnectionEventKind::Malformed(why) => write!(f, "closing connection: malformed request ({why})"),
+            ConnectionEventKind::Unimplemented { op } => write!(f, "client requested unsupported operation {op}"),
             ConnectionEventKind::ReplyTooLong { bytes, most } => {
-                write!(f, "a reply of {bytes} bytes is longer than {most} bytes: the client is told that it cannot be made")
+                write!(f, "reply of {bytes} bytes exceeds the limit of {most} bytes; returning MarshallingError to the client")
             }
             ConnectionEventKind::NoAnswer { op, refusal } => {
-                write!(f, "a request (operation {op}) has no answer ({refusal:?}); its client's connection is closed")
+                write!(f, "closing connection: the outcome of a request (operation {op}) is unknown ({refusal:?})")
             }
             ConnectionEventKind::EventsUnread { bytes } => {
-                write!(f, "a client does not read what its watches tell it ({bytes} bytes): its connection is closed")
+                write!(f, "closing connection: the client is not reading its watch events ({bytes} bytes buffered)")
             }
             ConnectionEventKind::OutOfMemory { bytes } => write!(
                 f,
-                "clients let more pile up than this server has memory for (this one {bytes} bytes): its connection is closed"
+                "closing connection: client buffers exceed the server-wide memory limit ({bytes} bytes buffered for this \
+                 client)"
             ),
-            ConnectionEventKind::Closed => f.write_str("connection is closed"),
+            ConnectionEventKind::Closed => f.write_str("connection closed"),
         }
     }
 }
@@ -200,7 +201,7 @@ impl Connections {
         self.note_of_session(id, session, reason);
     }
 
-    /// The same of a client that has named its session.
+    /// Like `log_event`, with the session id that the client supplied.
     pub(crate) fn note_of_session(&mut self, id: ConnectionId, session: i64, reason: ConnectionEventKind) {
         if let Some(address) = self.get(id).map(|connection| connection.address) {
             self.notices.push(ConnectionEvent { address, session, reason });

@@ -1,12 +1,12 @@
-//! The server's side of reads on other threads: publishing nodes, permitting relays to read, and counting those reads.
+//! The server's side of reads on other threads: publishing nodes, issuing read permits, and counting relayed reads.
 //!
-//! Each [flush](Connections::flush) has three steps. A relay may answer reads between any two calls that it makes to [`Sockets`]:
+//! Each [flush](Connections::flush) has three steps. A relay may serve reads between any two of the flush's calls to [`Sockets`]:
 //!
-//! | step | so that |
+//! | Step | Guarantee |
 //! |---|---|
-//! | 1. Nodes that have changed are withdrawn | no read misses a change that this server has reported to any client |
-//! | 2. Answers and watch events go to the relays, with a [`ReadPermit`] if nothing else waits | a read follows all earlier output to its client |
-//! | 3. Nodes that were read are published, with the tree's zxid | no read shows a change, or names its zxid, before its watch event |
+//! | 1. Withdraw changed nodes | No read misses a change that this server has reported to any client |
+//! | 2. Send replies and watch events to the relays, with a [`ReadPermit`] if nothing is pending | A read follows all earlier output to its client |
+//! | 3. Publish the nodes that were read, with the tree's zxid | No read exposes a change or its zxid before its watch event |
 
 use crate::connection::ConnectionStage;
 use crate::login::LoginStage;
@@ -30,23 +30,24 @@ pub(crate) struct Publisher {
     outdated: Vec<Arc<str>>,
     is_all_outdated: bool,
     read: Vec<PublishedNode>,
-    /// The zxid and the time when the tree was last looked at.
+    /// The zxid and time at which the tree was last observed.
     seen: (i64, Instant),
-    /// The same as they were last published.
+    /// The value of `seen` at the last publication.
     published: (i64, Instant),
     is_serving: bool,
 }
 
 impl Connections {
-    /// From now on each connection has a [`crate::ConnectionRelay`]. These are the nodes for them to read, to be kept up by [`Sockets::update`].
+    /// Enables a [`crate::ConnectionRelay`] for each connection. Returns the nodes that relays read, which [`Sockets::update`]
+    /// must keep current.
     pub fn begin_publishing(&mut self) -> PublishedNodes {
         self.publisher = Some(Publisher::default());
         PublishedNodes::new(&self.settings)
     }
 
-    /// Counts the reads that a connection's relay has answered. Call it before the connection [receives](Connections::receive) more or is
-    /// removed. Call it for all connections before counters are read, before [`Connections::close_silent`], and when [signs of life are
-    /// wanted](crate::turn::wants_signs_of_life).
+    /// Counts the reads served by a connection's relay. Call this before the connection [receives](Connections::receive) more
+    /// input or is removed. Call it for all connections before reading counters, before [`Connections::close_idle`], and when
+    /// [session touches are needed](crate::iteration::needs_session_touches).
     pub fn count_relayed(&mut self, id: ConnectionId, reads: &RelayedReads) {
         #[cfg(feature = "mutants")]
         if self.mutant == Some(crate::Mutant::IgnoresRelayedReads) {
@@ -70,7 +71,7 @@ impl Connections {
         }
     }
 
-    /// Notes what has changed in the tree, before anything is read from it.
+    /// Collects the paths that have changed. Must run before the tree is read.
     pub(crate) fn note_changes(&mut self, view: &ServerView<'_>) {
         let Some(publisher) = &mut self.publisher else { return };
         let stops_serving = core::mem::replace(&mut publisher.is_serving, view.serving) && !view.serving;
@@ -84,7 +85,7 @@ impl Connections {
         publisher.seen = (view.zxid, view.now);
     }
 
-    /// A read was answered here that a relay could answer the next time.
+    /// Queues a node that was just read for publication, so that a relay can serve the next read.
     pub(crate) fn publish_node(&mut self, view: &ServerView<'_>, id: ConnectionId, read: &SimpleRead<'_>) {
         if self.publisher.is_some()
             && view.serving
@@ -96,7 +97,7 @@ impl Connections {
         }
     }
 
-    /// Step 1.
+    /// Step 1: withdraws changed nodes.
     pub(crate) fn withdraw(&mut self, sockets: &mut dyn Sockets) {
         let Some(publisher) = &mut self.publisher else { return };
         let paths = take(&mut publisher.outdated);
@@ -107,7 +108,7 @@ impl Connections {
         }
     }
 
-    /// For step 2: whether a connection's relay may answer reads, once it has received all of the connection's output.
+    /// Step 2: returns a permit if the relay may serve reads once it has received all of the connection's output.
     pub(crate) fn permit(&mut self, id: ConnectionId) -> Option<ReadPermit> {
         let (zxid, _) = self.publisher.as_ref().filter(|publisher| publisher.is_serving)?.seen;
         let connection = self.get(id)?;
@@ -125,7 +126,7 @@ impl Connections {
         Some(ReadPermit { received_bytes: connection.received_bytes, zxid, ids: connection.shared_ids.clone() })
     }
 
-    /// Step 3. What is published holds for a tick, and is renewed long before.
+    /// Step 3: publishes nodes. A publication is valid for one tick, and is renewed well before it expires.
     pub(crate) fn publish(&mut self, sockets: &mut dyn Sockets) {
         let Some(publisher) = self.publisher.as_mut().filter(|publisher| publisher.is_serving) else { return };
         let ((zxid, now), (zxid_before, before), tick) = (publisher.seen, publisher.published, self.settings.tree.tick);
@@ -136,7 +137,8 @@ impl Connections {
     }
 }
 
-/// What a relay needs to answer this read. `None`: the read has failed, or its answer is more than a relay sends at once.
+/// Copies the state that a relay needs to serve this read. Returns `None` if the read failed or the reply would exceed the
+/// relay's buffer.
 fn copy(view: &ServerView<'_>, read: &SimpleRead<'_>, ids: &[Id]) -> Option<PublishedNode> {
     let (names, stat) = view.tree.children(read.path, ids).ok()?;
     if stat.data_length as usize > BUFFER_BYTES {

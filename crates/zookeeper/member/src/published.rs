@@ -1,7 +1,8 @@
-//! The nodes that may be read without asking the server's thread.
+//! Nodes that can be read without involving the server's thread.
 //!
-//! A node is published when a client has read it, and withdrawn when it changes. So a write costs nothing unless its node was read since
-//! the last one. [`crate::publish`] has the order of the updates, [`crate::relay`] who may read.
+//! A node is published when a client reads it, and withdrawn when it changes. A write therefore has no overhead unless its node
+//! was read since the previous write. See [`crate::publish`] for the order of updates, and [`crate::relay`] for when reads are
+//! permitted.
 
 use crate::Settings;
 use alloc::boxed::Box;
@@ -12,17 +13,18 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use znodes::{Id, Permissions, PublishableNode};
 
-/// With more nodes than this, or more bytes of children's names, all are withdrawn. Those that are still read come back.
+/// Limits on the number of nodes and the total size of child names. Exceeding either withdraws all nodes; they are republished on
+/// their next read.
 pub(crate) const NODES_MAX: usize = 50_000;
 const NAME_BYTES_MAX: usize = 8 << 20;
 
-/// A subset of the tree's nodes. Each is as it was at `zxid`, and at every later zxid that this server has sent to any client.
+/// A subset of the tree's nodes. Each is current as of `zxid`, and of every later zxid that this server has sent to any client.
 pub struct PublishedNodes {
     nodes: HashMap<Arc<str>, PublishedNode, FixedState>,
     name_bytes: usize,
-    /// The watch events up to here are with their connections' relays.
+    /// All watch events up to this zxid have been delivered to the relays.
     pub(crate) zxid: i64,
-    /// Nothing is read from then on. A server whose thread hangs would not notice that it has lost its leader.
+    /// Relays stop serving reads at this time, because a stalled server thread would not notice the loss of its leader.
     pub(crate) until: Instant,
     pub(crate) frame_bytes_max: usize,
     tree: znodes::Settings,
@@ -31,7 +33,7 @@ pub struct PublishedNodes {
 #[derive(Debug)]
 pub(crate) struct PublishedNode {
     pub(crate) node: PublishableNode,
-    /// The names of its children, each followed by a slash. `None`: nobody has asked for them.
+    /// Child names, each followed by a slash. `None` if no client has requested them.
     pub(crate) children: Option<Box<str>>,
 }
 
@@ -58,7 +60,7 @@ impl PublishedNodes {
         }
     }
 
-    /// Carries out an update. No relay may see a part of one.
+    /// Applies an update. The call must be atomic with respect to relays.
     pub fn apply(&mut self, PublishedUpdate(update): PublishedUpdate) {
         match update {
             UpdateKind::Withdraw(paths) => {
@@ -80,7 +82,7 @@ impl PublishedNodes {
     }
 
     fn insert(&mut self, new: PublishedNode) {
-        // What is there has not changed, and may have its children with it.
+        // Keep the existing entry: it is still current, and may include the children.
         if new.children.is_none() && self.nodes.contains_key(&new.node.path) {
             return;
         }

@@ -1,4 +1,4 @@
-//! Reads, answered from the tree.
+//! Serves reads from the tree.
 
 use crate::watching::WATCH_WORK;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
@@ -10,8 +10,7 @@ use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response};
 use zookeeper_wire::client::{encode_answer, encode_children, encode_data, encode_header, xid as reserved};
 use zookeeper_wire::opcode;
 
-/// No reply is longer. Java makes whatever it is asked for, up to two gigabytes; a client's own bound (`jute.maxbuffer`) is a megabyte
-/// unless it was raised.
+/// Maximum reply size. Java builds replies of up to 2 GB, but a client's own limit (`jute.maxbuffer`) defaults to 1 MB.
 const REPLY_BYTES_MAX: usize = 64 << 20;
 const STAT_BYTES: usize = 68;
 
@@ -24,7 +23,7 @@ pub(crate) struct SimpleRead<'a> {
 }
 
 impl SimpleRead<'_> {
-    /// `None`: the frame says something else, or needs a closer look.
+    /// Returns `None` if the frame is another operation or needs the full decoder.
     pub(crate) fn of(frame: &[u8]) -> Option<SimpleRead<'_>> {
         let (xid, op, record) = header(frame)?;
         if !matches!(op, opcode::GET_DATA | opcode::EXISTS | opcode::GET_CHILDREN | opcode::GET_CHILDREN2) {
@@ -37,7 +36,7 @@ impl SimpleRead<'_> {
     }
 }
 
-/// A request's xid, its operation, and its record.
+/// Splits a request into its xid, opcode and record.
 fn header(frame: &[u8]) -> Option<(i32, i32, &[u8])> {
     let (xid, rest) = frame.split_first_chunk::<4>()?;
     let (op, record) = rest.split_first_chunk::<4>()?;
@@ -45,7 +44,7 @@ fn header(frame: &[u8]) -> Option<(i32, i32, &[u8])> {
 }
 
 impl Connections {
-    /// Answers a ping or a simple read, if that is what this frame says. Nothing may wait before it.
+    /// Fast path for pings and simple reads. Returns whether the frame was handled. The connection's queue must be empty.
     pub(crate) fn read_at_once(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
         if let Some((xid, op @ opcode::PING, _)) = header(frame) {
             let zxid = view.zxid;
@@ -58,8 +57,7 @@ impl Connections {
         true
     }
 
-    /// Answers a read.
-    #[expect(clippy::too_many_arguments, reason = "a request's header, what it asks for, and when it came")]
+    #[expect(clippy::too_many_arguments, reason = "request header, arguments and arrival time")]
     pub(crate) fn read(
         &mut self,
         view: &ServerView<'_>,
@@ -85,8 +83,8 @@ impl Connections {
         }
     }
 
-    /// Answers a read that may leave a watch.
-    #[expect(clippy::too_many_arguments, reason = "a request's header, what it asks for, and when it came")]
+    /// Serves a read that may set a watch.
+    #[expect(clippy::too_many_arguments, reason = "request header, arguments and arrival time")]
     fn read_node(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, path: &str, watch: bool, since: Instant) {
         if watch {
             view.work.add(WATCH_WORK);
@@ -97,14 +95,14 @@ impl Connections {
             opcode::EXISTS => view.tree.exists(path, &connection.ids),
             _ => return self.list_children(view, id, xid, op, path, watch, since),
         };
-        // A watch on what is not there waits for it to be created.
+        // A watch on a missing node fires when the node is created.
         if watch && matches!(response, Ok(_) | Err(ErrorCode::NoNode)) {
             self.watches.watch_data(path, id);
         }
         self.tell(view, id, xid, op, &response, since);
     }
 
-    /// The data goes from the tree to the wire.
+    /// Serves getData, encoding directly from the tree.
     fn read_data(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, path: &str, watch: bool, since: Instant) {
         let op = opcode::GET_DATA;
         let Some(connection) = self.get(id) else { return };
@@ -119,8 +117,8 @@ impl Connections {
         self.tell_within_bound(view, id, xid, op, bytes, since, |out| encode_data(xid, view.zxid, data, &stat, out));
     }
 
-    /// The names go from the tree to the wire, and nowhere else: there may be hundreds of thousands.
-    #[expect(clippy::too_many_arguments, reason = "a request's header, what it asks for, and when it came")]
+    /// Serves getChildren, encoding directly from the tree because there may be hundreds of thousands of names.
+    #[expect(clippy::too_many_arguments, reason = "request header, arguments and arrival time")]
     fn list_children(
         &mut self,
         view: &ServerView<'_>,
@@ -155,7 +153,7 @@ impl Connections {
         }
     }
 
-    /// Each read for itself: the others do not care if one fails. One after the other, so that what they bring together has a bound.
+    /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after each one.
     fn read_several(&mut self, view: &ServerView<'_>, id: ConnectionId, ops: Vec<QueryOp>) -> Response {
         let mut results = Vec::with_capacity(ops.len());
         let mut bytes = 0;
@@ -186,8 +184,8 @@ impl Connections {
         self.tell_within_bound(view, id, xid, op, bytes, since, |out| encode_answer(xid, view.zxid, op, response, out));
     }
 
-    /// Appends a reply of about so many `bytes`, or an error if those are too many.
-    #[expect(clippy::too_many_arguments, reason = "a request's header, its answer, and when it came")]
+    /// Appends a reply with an estimated size of `bytes`, or an error if that exceeds the limit.
+    #[expect(clippy::too_many_arguments, reason = "request header, reply and arrival time")]
     fn tell_within_bound(
         &mut self,
         view: &ServerView<'_>,
@@ -216,7 +214,7 @@ impl Connections {
     }
 }
 
-/// About how many bytes a result takes on the wire.
+/// Approximate encoded size of a result.
 fn weight(result: &MultiOpResult) -> usize {
     const HEADER: usize = 9;
     HEADER

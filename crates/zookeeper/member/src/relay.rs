@@ -7,10 +7,10 @@
 //!   socket ◀── take_output ◀─── output ◀────── deliver, with a permit or none
 //! ```
 //!
-//! A relay answers getData, exists and getChildren without a watch, and only if they succeed. It needs a [`ReadPermit`], which holds until it
-//! passes another byte on: so the session's earlier requests are answered. Its answers and the server's wait in one buffer, in the order in
-//! which they were made. Whatever it does not answer is passed on as it is, with all that follows it. Writes among that may come
-//! [decoded](crate::WriteDecoder), too.
+//! A relay serves getData, exists and getChildren without a watch, and only if they succeed. It needs a [`ReadPermit`], which is
+//! valid until the relay forwards another byte. This guarantees that the session's earlier requests have completed. Replies from
+//! the relay and the server share one buffer, in the order they were produced. Any other request is forwarded unchanged, along
+//! with all input after it. Forwarded writes may also be [decoded](crate::WriteDecoder) in advance.
 
 use crate::read::SimpleRead;
 use crate::{DecodedWrites, PacketSizes, PublishedNodes, SendResult};
@@ -22,17 +22,17 @@ use znodes::{Id, OpResponse};
 use zookeeper_wire::client::{encode_answer, encode_children, encode_data};
 use zookeeper_wire::opcode;
 
-/// With so many bytes a relay's input or output is full. Then the connection's own back pressure acts, as with a full socket.
+/// Capacity of a relay's input and output buffers. A full buffer triggers the same backpressure as a full socket.
 pub(crate) const BUFFER_BYTES: usize = 64 << 10;
 
 /// Passes one connection's bytes between two threads. The driver must make each call atomic.
 #[derive(Debug, Default)]
 pub struct ConnectionRelay {
     input: Vec<u8>,
-    /// Writes in `input`, by their place among all that was ever added to it.
+    /// Decoded writes in `input`, with their offsets in the forwarded stream.
     decoded: DecodedWrites,
     output: BytesMut,
-    /// All that was ever added to `input`.
+    /// Total bytes ever appended to `input`.
     passed_bytes: u64,
     permit: Option<ReadPermit>,
     reads: Option<RelayedReads>,
@@ -41,30 +41,31 @@ pub struct ConnectionRelay {
 /// The server's guarantee that a session is being served, and that its connection has nothing pending there.
 #[derive(Debug)]
 pub struct ReadPermit {
-    /// It had received so much.
+    /// Bytes that the server had received when it issued the permit.
     pub(crate) received_bytes: u64,
     /// The client has been sent no later zxid, and has all its watch events up to this one.
     pub(crate) zxid: i64,
     pub(crate) ids: Arc<[Id]>,
 }
 
-/// Reads that a relay has answered, and that the server has not counted yet.
+/// Reads served by a relay that the server has not counted yet.
 #[derive(Debug, Default)]
 pub struct RelayedReads {
     pub(crate) count: u64,
     pub(crate) request_bytes: u64,
     pub(crate) reply_bytes: u64,
     pub(crate) reply_sizes: PacketSizes,
-    // Of the last one.
+    // The remaining fields describe the last read.
     pub(crate) op: i32,
     pub(crate) xid: i32,
     pub(crate) zxid: i64,
     pub(crate) at: Instant,
 }
 
-/// For the client's thread.
+/// Methods for the client's thread.
 impl ConnectionRelay {
-    /// The client sent `bytes`, with the `decoded` writes in them. `published` must not change during the call. Says how many reads were answered.
+    /// Processes client input and the writes `decoded` from it. Returns the number of reads served. `published` must not change
+    /// during the call.
     pub fn receive(&mut self, published: &PublishedNodes, now: Instant, mut bytes: &[u8], decoded: DecodedWrites) -> usize {
         let (length, mut answered) = (bytes.len(), 0);
         while let Some(used) = self.answer(published, now, bytes) {
@@ -77,18 +78,18 @@ impl ConnectionRelay {
         answered
     }
 
-    /// Whether more is wanted from the client now.
+    /// Whether the input buffer has capacity.
     pub fn wants_input(&self) -> bool {
         self.input.len() < BUFFER_BYTES
     }
 
-    /// Exchanges what is to be sent for an `empty` buffer.
+    /// Swaps the pending output with an `empty` buffer.
     pub fn take_output(&mut self, empty: &mut BytesMut) {
-        assert!(empty.is_empty(), "what was not sent would be lost");
+        assert!(empty.is_empty(), "unsent output would be lost");
         core::mem::swap(&mut self.output, empty);
     }
 
-    /// Answers the request at the beginning of `bytes` if it may, and says how long that was.
+    /// Serves the request at the start of `bytes` if permitted, and returns its length.
     fn answer(&mut self, published: &PublishedNodes, now: Instant, bytes: &[u8]) -> Option<usize> {
         let permit = self.permit.as_ref().filter(|permit| permit.received_bytes == self.passed_bytes)?;
         if now >= published.until || !self.has_room() {
@@ -116,45 +117,45 @@ impl ConnectionRelay {
     }
 }
 
-/// For the server's thread.
+/// Methods for the server's thread.
 impl ConnectionRelay {
-    /// Whether the client has sent something for the server.
+    /// Whether there is input for the server.
     pub fn has_input(&self) -> bool {
         !self.input.is_empty()
     }
 
-    /// Up to `most` bytes of it, for [`crate::Connections::receive`].
+    /// Takes up to `limit` bytes of input, for [`crate::Connections::receive`].
     pub fn take_input(&mut self, most: usize) -> Vec<u8> {
         let rest = self.input.split_off(most.min(self.input.len()));
         core::mem::replace(&mut self.input, rest)
     }
 
-    /// The decoded writes among its input, for [`crate::Connections::add_decoded`].
+    /// Takes the decoded writes, for [`crate::Connections::add_decoded`].
     pub fn take_decoded(&mut self) -> DecodedWrites {
         core::mem::take(&mut self.decoded)
     }
 
-    /// Whether more is taken for the client now.
+    /// Whether the output buffer has capacity.
     pub fn has_room(&self) -> bool {
         self.output.len() < BUFFER_BYTES
     }
 
-    /// Carries out [`crate::Sockets::send`].
+    /// Implements [`crate::Sockets::send`].
     pub fn deliver(&mut self, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         let taken = output.len().min(BUFFER_BYTES.saturating_sub(self.output.len()));
         self.output.extend_from_slice(&output[..taken]);
         output.advance(taken);
-        // No answer may pass what is left, or land in the middle of a frame.
+        // A relayed reply must not overtake the remaining output or land in the middle of a frame.
         self.permit = permit.filter(|_| output.is_empty());
         if output.is_empty() { SendResult::All } else { SendResult::Part }
     }
 
-    /// Nothing more is answered here.
+    /// Stops serving reads from this relay.
     pub fn revoke_permit(&mut self) {
         self.permit = None;
     }
 
-    /// What it has answered since this was last asked, for [`crate::Connections::count_relayed`].
+    /// Takes the statistics of reads served since the last call, for [`crate::Connections::count_relayed`].
     pub fn take_reads(&mut self) -> Option<RelayedReads> {
         self.reads.take()
     }

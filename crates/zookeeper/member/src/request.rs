@@ -11,11 +11,12 @@ use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_header};
 use zookeeper_wire::jute::length_limit;
 use zookeeper_wire::{Malformed, opcode};
 
-/// The zxid of an answer that has seen no transaction: Java's request knows none yet.
+/// The zxid in the reply to a request that was never assigned one, as in Java.
 const NO_ZXID: i64 = -1;
 
 impl Connections {
-    /// Takes a request, which may be `decoded` already. False: it is a write or a sync that has to wait where it is.
+    /// Handles a request, which may already be `decoded`. Returns `false` if it is a write or sync that must stay in the input
+    /// buffer.
     pub(crate) fn request(
         &mut self,
         view: &ServerView<'_>,
@@ -27,11 +28,11 @@ impl Connections {
             return true;
         }
         let Some(connection) = self.get_mut(id) else { return true };
-        // The common reads need no copy of what they ask for.
+        // Common reads are served without copying the request.
         if connection.queue.is_empty() && self.read_at_once(view, id, frame) {
             return true;
         }
-        // Before decoding, which copies the frame at each attempt.
+        // Check before decoding, which copies the frame on every attempt.
         if is_for_replica(frame) && !self.admit_request(id) {
             return false;
         }
@@ -55,7 +56,7 @@ impl Connections {
             return true;
         }
         if let RequestBody::Write(write) = &request {
-            // A session's reads do not see its own later writes; what was applied cannot be looked behind.
+            // A read must not see the session's later writes, and the tree keeps no old versions.
             if connection.queued_reads > 0 {
                 return false;
             }
@@ -90,7 +91,7 @@ impl Connections {
                 self.answer_in_turn(view, id, false, |out| encode_header(xid, view.zxid, error, out));
             }
             RequestBody::Refused(error @ ErrorCode::Unimplemented) => {
-                // Java: UnimplementedRequestProcessor, which lets the client go.
+                // Java: `UnimplementedRequestProcessor`, which disconnects the client.
                 self.note(id, ConnectionEventKind::Unimplemented { op });
                 self.answer_in_turn(view, id, true, |out| encode_header(xid, NO_ZXID, error.number(), out));
             }
@@ -112,7 +113,8 @@ impl Connections {
         true
     }
 
-    /// Whether no write of this name is on its way. If there is one, the client waits for its answer.
+    /// Returns `true` if no write with this id is in flight. Otherwise registers the connection to resume when that write
+    /// completes.
     pub(crate) fn is_free(&mut self, id: ConnectionId, name: (i64, i32)) -> bool {
         let is_free = !self.in_flight.contains(&name);
         if !is_free {
@@ -121,7 +123,7 @@ impl Connections {
         is_free
     }
 
-    /// A server without a leader ends the sessions that it has given out itself, and writes nothing else (Java:
+    /// Handles a write in read-only mode. Only closing a session created by this server succeeds (Java:
     /// `ReadOnlyRequestProcessor`).
     fn refuse_to_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &RequestBody) {
         let ends = matches!(request, RequestBody::Write(WriteOp::CloseSession));
@@ -129,7 +131,7 @@ impl Connections {
         self.answer_in_turn(view, id, ends, |out| encode_header(xid, view.zxid, error, out));
     }
 
-    /// Answers with what is known already, once nothing waits before it.
+    /// Encodes a reply now, and sends it after the replies to all earlier requests.
     pub(crate) fn answer_in_turn(
         &mut self,
         view: &ServerView<'_>,
@@ -145,7 +147,7 @@ impl Connections {
         self.answer_queue(view, id);
     }
 
-    /// The answer leaves in its turn, but was made before it.
+    /// Executes a read ahead of earlier requests, but still sends the reply in order.
     #[cfg(feature = "mutants")]
     fn answer_too_early(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader) {
         let before = self.get(id).map_or(0, |connection| connection.output.len());
@@ -156,7 +158,7 @@ impl Connections {
         self.answer_queue(view, id);
     }
 
-    /// Answers what is answered here: reads, pings and what concerns watches.
+    /// Serves a request that does not need the replica: a read, a ping or a watch operation.
     pub(crate) fn answer_here(
         &mut self,
         view: &ServerView<'_>,
@@ -179,13 +181,13 @@ impl Connections {
                 self.reply(id, op, xid, view.zxid, since, view.now, |out| failed(error, out));
             }
             RequestBody::Write(_) | RequestBody::Auth { .. } | RequestBody::Sasl { .. } | RequestBody::Reconfig(_) => {
-                unreachable!("{} is not answered here", op)
+                unreachable!("operation {} cannot be served locally", op)
             }
         }
     }
 
-    /// Appends a reply and keeps account of it.
-    #[expect(clippy::too_many_arguments, reason = "a reply's header, and how long it took")]
+    /// Appends a reply and updates the statistics.
+    #[expect(clippy::too_many_arguments, reason = "reply header and timing")]
     pub(crate) fn reply(
         &mut self,
         id: ConnectionId,
@@ -212,7 +214,7 @@ impl Connections {
         self.mark(id);
     }
 
-    /// Keeps account of an answer, and says how many milliseconds it took.
+    /// Records a reply in the latency statistics, and returns its latency in milliseconds.
     pub(crate) fn account(
         &mut self,
         id: ConnectionId,
@@ -229,12 +231,12 @@ impl Connections {
     }
 }
 
-/// What a frame asks for. The result has its own copy of the bytes.
+/// Decodes a frame. The result owns a copy of the bytes.
 pub(crate) fn decode_request(frame: &[u8], frame_bytes_max: usize) -> Result<RequestWithHeader, Malformed> {
     RequestWithHeader::decode(&Bytes::copy_from_slice(frame), length_limit(frame_bytes_max, frame_bytes_max))
 }
 
-/// Whether a frame's header names an operation that is submitted to the replica.
+/// Whether the frame's operation is submitted to the replica.
 fn is_for_replica(frame: &[u8]) -> bool {
     let op = frame.get(4..).and_then(<[u8]>::first_chunk).map(|op| i32::from_be_bytes(*op));
     op.is_some_and(|op| {
@@ -242,14 +244,13 @@ fn is_for_replica(frame: &[u8]) -> bool {
     })
 }
 
-/// Whether this can be answered by a server that can only read.
+/// Whether a read-only server can serve the request.
 fn is_read(request: &RequestBody) -> bool {
     let needs_leader = matches!(request, RequestBody::Write(_) | RequestBody::Reconfig(_))
         || matches!(request, RequestBody::Read { op: QueryOp::Sync { .. }, .. });
     !needs_leader
 }
 
-/// Whether an operation writes.
 pub(crate) fn is_write(op: i32) -> bool {
     matches!(
         op,

@@ -5,31 +5,31 @@ use consensus::SessionNote;
 use replica::{Event, RequestToken};
 use znodes::{ClientWriteRequest, Query};
 
-/// Client requests queued for the replica. Its next turn begins with them.
+/// Client requests queued for the start of the replica's next iteration.
 #[derive(Debug, Default)]
 pub struct QueuedReplicaRequests {
-    /// Each is answered once, with [`crate::Connections::answered`].
+    /// Each completes exactly once, through [`crate::Connections::complete_request`].
     pub(crate) writes: Vec<(RequestToken, ClientWriteRequest)>,
-    /// To be answered from a state that holds everything committed before: `sync`. Each is answered once, too.
+    /// `sync` requests, which must observe all earlier commits. Each completes exactly once.
     pub(crate) queries: Vec<(RequestToken, Query)>,
-    /// For the leader, be it this very server. Lost if nobody leads.
+    /// Messages for the leader, which may be this server. Dropped if there is no leader.
     pub(crate) notes: Vec<SessionNote>,
 }
 
 impl QueuedReplicaRequests {
-    /// Whether nothing is wanted.
+    /// Whether nothing is queued.
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.queries.is_empty() && self.notes.is_empty()
     }
 
-    /// What is wanted later.
+    /// Appends requests that arrived later.
     pub fn append(&mut self, mut later: QueuedReplicaRequests) {
         self.writes.append(&mut later.writes);
         self.queries.append(&mut later.queries);
         self.notes.append(&mut later.notes);
     }
 
-    /// The same as events: writes that were asked for together are proposed together, questions are confirmed together.
+    /// Converts the requests to replica events, with one batch for the writes and one for the queries.
     pub fn into_events<Machine>(self) -> impl Iterator<Item = Event<Machine, ClientWriteRequest, Query>> {
         let QueuedReplicaRequests { writes, queries, notes } = self;
         let writes = (!writes.is_empty()).then(|| Event::Requests(writes));

@@ -6,51 +6,52 @@ use crate::login::LoginStage;
 use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, PublishedUpdate, ReadPermit, ServerView};
 use bytes::BytesMut;
 
-/// A client that has so much to read does not get more before it has read some.
+/// High-water mark for a connection's output. Above it, no requests are served until the client reads.
 pub(crate) const OUTPUT_BYTES_HIGH: usize = 256 << 10;
-/// Watch events cannot be held back. A client that lets so many bytes of them pile up is let go; it asks for its watches anew when it
-/// comes back.
+/// Maximum bytes of unread watch events. Events are not subject to backpressure, so the client is disconnected instead. It
+/// restores its watches when it reconnects.
 const EVENT_BYTES_MAX: usize = 64 << 20;
-/// Bytes of one client's requests that may wait for their turn.
+/// High-water mark for a connection's queued requests.
 const QUEUE_BYTES_HIGH: usize = 1 << 20;
 /// The limit on buffered input and output of all clients together. Above it, clients with more than a small buffer are disconnected.
 const KEPT_BYTES_MAX: usize = 512 << 20;
-/// Above this, decoded writes are dropped. They only save time, so they go long before memory is short.
+/// Total buffered bytes above which decoded writes are dropped. They are only an optimization, so this is well below the memory
+/// limit.
 const KEPT_BYTES_PLENTY: usize = 64 << 20;
-/// A little.
+/// Connections that buffer no more than this are exempt from `BUFFERED_BYTES_MAX`.
 const KEPT_BYTES_LITTLE: usize = 64 << 10;
-/// Memory that a connection keeps between its replies.
+/// Maximum output capacity that a connection retains between replies.
 const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
 
-/// The destination of the connections' output: sockets, or a test's stand-ins.
+/// The destination of the connections' output: real sockets or test doubles.
 pub trait Sockets {
-    /// Takes off `output` what there is room for. A `permit` is for the connection's [relay](crate::ConnectionRelay::deliver).
+    /// Consumes as much of `output` as fits. `permit` is for the connection's [relay](crate::ConnectionRelay::deliver).
     fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult;
 
-    /// Changes what is [published](Connections::begin_publishing).
+    /// Updates the [published nodes](Connections::begin_publishing).
     fn update(&mut self, update: PublishedUpdate);
 
     /// Signals the end of the stream to the client.
     fn hang_up(&mut self, id: ConnectionId);
 
-    /// The client may be [listened to](Connections::is_listening_to) again. If it `has_more` to be answered it is to be
-    /// [resumed](Connections::resume) once others had their turn.
+    /// Signals that the connection may [want input](Connections::wants_input) again. If `has_more` is set, the driver must
+    /// [resume](Connections::resume) it after serving other connections.
     fn listen(&mut self, id: ConnectionId, has_more: bool);
 }
 
 /// The result of an attempt to send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SendResult {
-    /// Everything is gone.
+    /// All output was accepted.
     All,
-    /// The socket takes no more for now.
+    /// The socket is full.
     Part,
-    /// Nobody is there any more.
+    /// The client has disconnected.
     Broken,
 }
 
 impl Connections {
-    /// Offers what there is to say to the sockets. To be called after everything else.
+    /// Writes pending output to the sockets. Call this after all other processing.
     pub fn flush(&mut self, sockets: &mut dyn Sockets) {
         let steps = [Connections::withdraw, Connections::send_changed, Connections::publish];
         #[cfg(feature = "mutants")]
@@ -66,7 +67,7 @@ impl Connections {
 
     fn send_changed(&mut self, sockets: &mut dyn Sockets) {
         let mut next = 0;
-        // To send may change a connection again.
+        // Sending can mark a connection dirty again.
         while let Some(&id) = self.changed.get(next) {
             next += 1;
             if let Some(connection) = self.get_mut(id) {
@@ -105,8 +106,7 @@ impl Connections {
         sockets.listen(id, self.has_more(id));
     }
 
-    /// Whether a client could be answered more at once: it was held back since it had so much to read, and has read it, or since others
-    /// were to have their turn.
+    /// Whether the connection has requests that can be served now, after being paused for output backpressure or fairness.
     pub(crate) fn has_more(&self, id: ConnectionId) -> bool {
         let Some(connection) = self.get(id) else { return false };
         match connection.stage {
@@ -119,7 +119,7 @@ impl Connections {
         }
     }
 
-    /// Keeps account of the memory that a connection takes.
+    /// Updates a connection's memory accounting and enforces the limits.
     pub(crate) fn weigh(&mut self, id: ConnectionId) {
         let kept_bytes = self.kept_bytes;
         let Some(connection) = self.get_mut(id) else { return };
@@ -136,7 +136,7 @@ impl Connections {
         }
     }
 
-    /// The socket has room again, or it is this client's turn again.
+    /// Resumes a connection whose socket is writable again, or that yielded to other connections.
     pub fn resume(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         self.act(view, |it| {
             it.answer_queue(view, id);
@@ -145,15 +145,15 @@ impl Connections {
         });
     }
 
-    /// Whether more is wanted from this client now.
+    /// Whether the driver should read from this client now.
     pub fn is_listening_to(&self, id: ConnectionId) -> bool {
         let Some(connection) = self.get(id) else { return true };
         match connection.stage {
-            // Who has said a word says nothing more, and may have closed its side.
+            // After a four-letter word, the client sends nothing more and may have half-closed the socket.
             ConnectionStage::Word | ConnectionStage::Closing => false,
             ConnectionStage::Greeting => true,
             ConnectionStage::Opening => connection.input.len() < OUTPUT_BYTES_HIGH,
-            // Only by listening is it noticed that a client has left, and that its token need not be judged.
+            // Keep reading to detect a disconnect, which makes verifying the token unnecessary.
             ConnectionStage::Open if matches!(connection.login, LoginStage::Judged { .. }) => {
                 connection.input.len() < OUTPUT_BYTES_HIGH && !holds_frame(&connection.input)
             }
@@ -161,10 +161,10 @@ impl Connections {
         }
     }
 
-    /// Whether a client's next request has to wait: until others are answered, until the client has read its replies, or until its login is
-    /// verified.
+    /// Whether the client's next request must wait for pending requests to complete, for the client to read its replies, or for
+    /// its token to be verified.
     ///
-    /// Java stops reading a connection that has a request outstanding while there are more than globalOutstandingLimit in all
+    /// Java stops reading from a connection with an outstanding request while the total exceeds globalOutstandingLimit
     /// (`ServerCnxn.incrOutstandingAndCheckThrottle`).
     pub(crate) fn is_throttled(&self, connection: &Connection) -> bool {
         !connection.has_room()

@@ -1,4 +1,4 @@
-//! Session liveness: which clients were heard from, and which were silent for too long.
+//! Session touches and idle connection timeouts.
 
 use crate::connection::{Connection, ConnectionStage};
 use crate::{ConnectionId, Connections, ServerView};
@@ -6,23 +6,23 @@ use alloc::vec::Vec;
 use consensus::Instant;
 use core::time::Duration;
 
-/// Who has no session yet may be silent so long (`zookeeper.nio.sessionlessCnxnTimeout`). Connections with a session are closed after
-/// its time-out, in steps of this length (Java: NIOServerCnxnFactory's ExpiryQueue).
+/// Idle timeout for connections without a session (`zookeeper.nio.sessionlessCnxnTimeout`). Other connections use the session
+/// timeout, with the deadline rounded up to a multiple of this value (Java: the `ExpiryQueue` of `NIOServerCnxnFactory`).
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// A record that a session's client was heard from.
+/// A record of client activity, which keeps a session alive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SessionTouch {
-    /// The session.
+    /// Session id.
     pub session: i64,
-    /// Its time-out in milliseconds.
+    /// Session timeout in milliseconds.
     pub timeout: i32,
-    /// When.
+    /// Time of the activity.
     pub at: Instant,
 }
 
 impl SessionTouch {
-    /// What is left of the time-out; `None` if it is over.
+    /// Returns the remaining timeout in milliseconds, or `None` if it has elapsed.
     pub fn left(&self, now: Instant) -> Option<i32> {
         let age = i32::try_from(now.since(self.at).as_millis()).unwrap_or(i32::MAX);
         self.timeout.checked_sub(age).filter(|&left| left >= 0)
@@ -30,7 +30,7 @@ impl SessionTouch {
 }
 
 impl Connections {
-    /// Closes silent connections. To be called twice a tick.
+    /// Closes idle connections. Call this twice per tick.
     pub fn close_silent(&mut self, view: &ServerView<'_>) {
         self.act(view, |it| {
             it.expire_local(view.now);
@@ -42,7 +42,7 @@ impl Connections {
         });
     }
 
-    /// The sessions that were heard from since this was last asked, but for those that only this server knows.
+    /// Takes the touches of global sessions since the last call. Touches of local sessions are applied here.
     pub(crate) fn signs_of_life(&mut self) -> Vec<SessionTouch> {
         let mut signs = core::mem::take(&mut self.last_signs);
         signs.extend(self.all_mut().filter_map(Connection::take_sign_of_life));
@@ -56,7 +56,7 @@ impl Connections {
     fn expire(&mut self, id: ConnectionId) {
         self.counters.sessionless_connections_expired += 1;
         if let Some(connection) = self.get_mut(id) {
-            // Do not wait for a client that does not read its last output, either.
+            // The client is not reading its final output, so discard it.
             if connection.stage == ConnectionStage::Closing {
                 connection.output.clear();
             }
@@ -65,7 +65,7 @@ impl Connections {
         self.mark(id);
     }
 
-    /// A session has ended. Disconnects its client, unless the client closed the session itself and still waits for the reply.
+    /// Disconnects the client of a closed session, unless it requested the close and is still waiting for the reply.
     pub(crate) fn session_closed(&mut self, session: i64) {
         let Some(&id) = self.by_session.get(&session) else { return };
         if self.get(id).is_some_and(|connection| !connection.is_closing_session()) {
@@ -75,7 +75,7 @@ impl Connections {
 }
 
 impl Connection {
-    /// Takes the session touch that is not reported yet. A read-only session is local to this server, and is not reported.
+    /// Takes the unreported session touch. Read-only sessions are local, and are never reported.
     pub(crate) fn take_sign_of_life(&mut self) -> Option<SessionTouch> {
         if self.stage != ConnectionStage::Open || self.is_read_only {
             return None;
@@ -84,7 +84,7 @@ impl Connection {
         Some(SessionTouch { session: self.session, timeout: self.timeout, at })
     }
 
-    /// When it is closed unless something comes over it.
+    /// Time at which the connection is closed if it stays idle.
     pub(crate) fn silence_ends(&self) -> Instant {
         let patience = match self.stage {
             ConnectionStage::Greeting | ConnectionStage::Word | ConnectionStage::Closing => SILENCE_MAX,

@@ -6,21 +6,21 @@ use consensus::{Instant, WallTime};
 /// The statistics of one connection.
 #[derive(Clone, Debug)]
 pub struct ConnectionStats {
-    /// Milliseconds since 1970 when it was established.
+    /// Connection time in milliseconds since the Unix epoch.
     pub established: u64,
     /// Packets received.
     pub received: u64,
     /// Packets sent.
     pub sent: u64,
-    /// The last operation that was answered, in four letters or so.
+    /// Abbreviated name of the last completed operation.
     pub last_operation: &'static str,
-    /// Its number; −1: none yet.
+    /// The xid of the last operation, or −1 if there is none.
     pub last_xid: i64,
-    /// The zxid it was answered with.
+    /// The zxid of the last reply.
     pub last_zxid: i64,
-    /// When, in milliseconds of this server's clock.
+    /// Time of the last reply, in milliseconds on the server's clock.
     pub last_response: u64,
-    /// How long it took, in milliseconds.
+    /// Latency of the last operation in milliseconds.
     pub last_latency: u64,
     least_latency: u64,
     greatest_latency: u64,
@@ -29,7 +29,7 @@ pub struct ConnectionStats {
 }
 
 impl ConnectionStats {
-    /// It was established at `wall`.
+    /// Creates statistics for a connection established at `wall`.
     pub(crate) fn new(wall: WallTime) -> ConnectionStats {
         let established = wall.0.as_millis();
         ConnectionStats {
@@ -48,7 +48,7 @@ impl ConnectionStats {
         }
     }
 
-    /// An operation was answered.
+    /// Records a reply and returns its latency in milliseconds.
     pub(crate) fn answered(&mut self, operation: &'static str, xid: i32, zxid: i64, since: Instant, now: Instant) -> u64 {
         let latency = now.since(since).as_nanos() as u64 / 1_000_000;
         // Pings and other special requests have negative xids, which are not worth reporting.
@@ -66,7 +66,7 @@ impl ConnectionStats {
         latency
     }
 
-    /// Reads were answered as they came.
+    /// Records reads served by the relay, with zero latency.
     pub(crate) fn relayed(&mut self, reads: &RelayedReads) {
         self.answered(short_name(reads.op), reads.xid, reads.zxid, reads.at, reads.at);
         self.answered += reads.count - 1;
@@ -74,28 +74,28 @@ impl ConnectionStats {
         self.sent += reads.count;
     }
 
-    /// Begins anew, as `crst` wants it.
+    /// Resets the statistics (`crst`).
     pub(crate) fn reset(&mut self) {
         *self = ConnectionStats { established: self.established, ..ConnectionStats::new(WallTime::default()) };
     }
 
-    /// Milliseconds; 0 if nothing was answered.
+    /// Minimum latency in milliseconds, or 0 before the first reply.
     pub fn least_latency(&self) -> u64 {
         if self.answered == 0 { 0 } else { self.least_latency }
     }
 
-    /// Milliseconds; 0 if nothing was answered.
+    /// Mean latency in milliseconds, or 0 before the first reply.
     pub fn mean_latency(&self) -> u64 {
         self.latencies.checked_div(self.answered).unwrap_or(0)
     }
 
-    /// Milliseconds; 0 if nothing was answered.
+    /// Maximum latency in milliseconds, or 0 before the first reply.
     pub fn greatest_latency(&self) -> u64 {
         self.greatest_latency
     }
 }
 
-/// What an operation is called there (Java: `FinalRequestProcessor.processRequest`).
+/// The operation's abbreviation in `cons` output (Java: `FinalRequestProcessor.processRequest`).
 pub(crate) fn short_name(op: i32) -> &'static str {
     use zookeeper_wire::opcode;
     match op {

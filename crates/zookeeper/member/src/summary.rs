@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-/// Count, sum, least and greatest (Java: `AvgMinMaxCounter`).
+/// Count, sum, minimum and maximum (Java: `AvgMinMaxCounter`).
 #[derive(Clone, Default, Debug)]
 pub struct AvgMinMax {
     count: u64,
@@ -12,7 +12,7 @@ pub struct AvgMinMax {
 }
 
 impl AvgMinMax {
-    /// One more.
+    /// Records a sample.
     pub fn add(&mut self, value: u64) {
         self.least = if self.count == 0 { value } else { self.least.min(value) };
         self.greatest = self.greatest.max(value);
@@ -20,33 +20,33 @@ impl AvgMinMax {
         self.sum = self.sum.saturating_add(value);
     }
 
-    /// So many more, at least one, that are all 0.
+    /// Records `count` samples of 0. `count` must be positive.
     pub(crate) fn add_zeros(&mut self, count: u64) {
         self.least = 0;
         self.count += count;
     }
 
-    /// How many.
+    /// Number of samples.
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// What they come to.
+    /// Sum of the samples.
     pub fn sum(&self) -> u64 {
         self.sum
     }
 
-    /// 0 if there are none.
+    /// Smallest sample, or 0 if there are none.
     pub fn least(&self) -> u64 {
         self.least
     }
 
-    /// 0 if there are none.
+    /// Largest sample, or 0 if there are none.
     pub fn greatest(&self) -> u64 {
         self.greatest
     }
 
-    /// To four decimals, as ZooKeeper rounds it; 0 if there are none.
+    /// Mean, rounded to four decimals as in ZooKeeper, or 0 if there are no samples.
     pub fn mean(&self) -> f64 {
         if self.count == 0 {
             return 0.0;
@@ -56,14 +56,14 @@ impl AvgMinMax {
     }
 }
 
-/// Sizes of packets: the last, the least and the greatest; −1: none yet (Java: `BufferStats`).
+/// Last, minimum and maximum packet size. Each is −1 before the first packet (Java: `BufferStats`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PacketSizes {
-    /// The last.
+    /// Size of the last packet.
     pub last: i64,
-    /// The least.
+    /// Size of the smallest packet.
     pub least: i64,
-    /// The greatest.
+    /// Size of the largest packet.
     pub greatest: i64,
 }
 
@@ -74,7 +74,7 @@ impl Default for PacketSizes {
 }
 
 impl PacketSizes {
-    /// One more.
+    /// Records a packet.
     pub fn add(&mut self, bytes: usize) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         self.last = bytes;
@@ -82,21 +82,21 @@ impl PacketSizes {
         self.greatest = self.greatest.max(bytes);
     }
 
-    /// Some more, at least one.
+    /// Merges later statistics, which must cover at least one packet.
     pub(crate) fn append(&mut self, later: PacketSizes) {
         let least = if self.least < 0 { later.least } else { self.least.min(later.least) };
         *self = PacketSizes { last: later.last, least, greatest: self.greatest.max(later.greatest) };
     }
 }
 
-/// A summary, and how the values are spread: exact below 16, then to an eighth.
+/// A summary and a histogram. Values below 16 are exact; larger ones have a relative error of up to 1/8.
 #[derive(Clone, Debug)]
 pub struct Distribution {
     summary: AvgMinMax,
     buckets: Box<[u64; BUCKETS]>,
 }
 
-/// Sixteen exact ones, then eight for each doubling up to 2^32, which is 49 days of milliseconds.
+/// 16 exact buckets, then 8 per power of two up to 2^32 (49 days in milliseconds).
 const BUCKETS: usize = 16 + 28 * 8;
 
 impl Default for Distribution {
@@ -106,24 +106,24 @@ impl Default for Distribution {
 }
 
 impl Distribution {
-    /// One more.
+    /// Records a sample.
     pub fn add(&mut self, value: u64) {
         self.summary.add(value);
         self.buckets[bucket(value)] += 1;
     }
 
-    /// So many more, at least one, that are all 0.
+    /// Records `count` samples of 0. `count` must be positive.
     pub(crate) fn add_zeros(&mut self, count: u64) {
         self.summary.add_zeros(count);
         self.buckets[bucket(0)] += count;
     }
 
-    /// Without how they are spread.
+    /// Returns the summary without the histogram.
     pub fn summary(&self) -> &AvgMinMax {
         &self.summary
     }
 
-    /// The value that this share of all does not exceed, to about an eighth; 0 if there are none.
+    /// Returns the quantile at `fraction`, accurate to about 1/8, or 0 if there are no samples.
     pub fn quantile(&self, share: f64) -> u64 {
         let exact = self.summary.count as f64 * share;
         let wanted = exact as u64 + u64::from(exact > exact as u64 as f64);
@@ -176,7 +176,7 @@ mod tests {
             assert!(found < BUCKETS);
             assert!(least_in(found) <= value);
             if found + 1 < BUCKETS {
-                assert!(least_in(found + 1) > value, "{value} in {found}");
+                assert!(least_in(found + 1) > value, "{value} in bucket {found}");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Bytes in, bytes out: connections with a tree behind them, and no socket.
+//! Test harness that runs connections against a tree, without sockets.
 
 mod hostile;
 mod local;
@@ -39,16 +39,16 @@ impl Sockets for BlockedSockets {
     fn listen(&mut self, _: ConnectionId, _: bool) {}
 }
 
-/// A server that leads, and its clients.
+/// A leader and its clients.
 struct World {
     connections: Connections,
     tree: Tree,
     now: Instant,
     serving: bool,
     read_only: bool,
-    /// What each client's numbers stand for.
+    /// Opcode by xid, for each client.
     operations: HashMap<ConnectionId, HashMap<i32, i32>>,
-    /// In place of sockets that are shut.
+    /// If set, used instead of `BlockedSockets`.
     relays: Option<relays::Relays>,
 }
 
@@ -104,16 +104,16 @@ impl World {
 
     /// Connects a new client.
     fn connect(&mut self) -> ConnectionId {
-        self.connect_from("127.0.0.1:40000").expect("there is room")
+        self.connect_from("127.0.0.1:40000").expect("below the connection limit")
     }
 
     fn connect_from(&mut self, address: &str) -> Option<ConnectionId> {
-        self.connections.connect(address.parse().expect("an address"), self.now, WallTime::default())
+        self.connections.connect(address.parse().expect("valid address"), self.now, WallTime::default())
     }
 
-    /// Its task is over, and its socket is closed.
+    /// Removes the connection and closes its socket.
     fn leave(&mut self, id: ConnectionId) {
-        let address = self.connections.get(id).expect("it was there").address;
+        let address = self.connections.get(id).expect("connection exists").address;
         self.connections.remove(id);
         self.connections.left(address);
     }
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// Asks for something, without waiting for the answer.
+    /// Sends a request without waiting for the reply.
     fn call(&mut self, id: ConnectionId, call: &RequestWithHeader) {
         self.operations.entry(id).or_default().insert(call.xid, call.op);
         let mut bytes = BytesMut::new();
@@ -138,7 +138,7 @@ impl World {
         self.send(id, &bytes);
     }
 
-    /// Runs a turn: applies the requests, sends the watch events, and replies to the clients.
+    /// Runs one iteration: applies the requests, then sends watch events and replies.
     fn turn(&mut self) {
         let requests = self.connections.take_requests();
         for note in requests.notes {
@@ -181,8 +181,8 @@ impl World {
 
     fn frames(&mut self, id: ConnectionId) -> Vec<Bytes> {
         let mut output = self.output(id);
-        let frames = std::iter::from_fn(|| frame(&mut output, usize::MAX >> 1).expect("we write frames")).collect();
-        assert!(output.is_empty(), "half a frame");
+        let frames = std::iter::from_fn(|| frame(&mut output, usize::MAX >> 1).expect("valid frame")).collect();
+        assert!(output.is_empty(), "output ends with a partial frame");
         frames
     }
 
@@ -190,10 +190,10 @@ impl World {
     fn hear(&mut self, id: ConnectionId) -> Vec<FrameFromServer> {
         let frames = self.frames(id);
         let operations = self.operations.entry(id).or_default();
-        frames.iter().map(|frame| decode(frame, |xid| operations.get(&xid).copied()).expect("a reply")).collect()
+        frames.iter().map(|frame| decode(frame, |xid| operations.get(&xid).copied()).expect("valid reply")).collect()
     }
 
-    /// Each thing heard, in a word or two.
+    /// Like `receive`, but returns a short description of each message.
     fn heard(&mut self, id: ConnectionId) -> Vec<String> {
         self.hear(id).iter().map(describe).collect()
     }
@@ -202,7 +202,7 @@ impl World {
         self.connections.get(id).is_none_or(|connection| connection.stage == ConnectionStage::Closing)
     }
 
-    /// A client with a session of its own.
+    /// Connects a client and creates its session.
     fn client(&mut self) -> ConnectionId {
         let id = self.connect();
         self.send(id, &greeting(0, Bytes::from_static(&[0; 16]), 0));
@@ -214,8 +214,8 @@ impl World {
 
     fn welcome(&mut self, id: ConnectionId) -> ConnectResponse {
         let frames = self.frames(id);
-        assert_eq!(frames.len(), 1, "one answer to a greeting");
-        ConnectResponse::decode(&frames[0]).expect("an answer to a greeting")
+        assert_eq!(frames.len(), 1, "expected one connect response");
+        ConnectResponse::decode(&frames[0]).expect("valid connect response")
     }
 }
 

@@ -1,19 +1,20 @@
-//! The order of a server's turn. It is defined here, and the driver keeps it by making these calls in sequence:
+//! The order of one iteration of the server loop. The driver must make these calls in sequence:
 //!
 //! ```text
-//!   before an event      [`Connections::before`]   signs of life, if the leader is about to look who has expired, or asks for them
-//!   the event            `replica::Replica::handle`
-//!   what comes of it     [`Connections::on_happened`], `on_answer`, `on_session`, `on_serving`, as it comes: kept in this order
-//!        … more events, as many as there are …
-//!   the end of the turn  [`Connections::settle`]   watch events, replies and disconnects: in the order in which
-//!                                                  they arose; then waiting reads are answered, and requests go on
+//!   before an event   `Connections::before_event`       collects session touches, for an expiry check or a ping response
+//!   the event         `replica::Replica::handle`
+//!   its results       `Connections::on_applied`, `on_response`, `on_session`, `on_serving`: buffered in order
+//!        … repeated for each event …
+//!   at the end        `Connections::finish_iteration`   emits watch events, replies and disconnects in order,
+//!                                                       then serves queued reads and resumes input
 //! ```
 //!
-//! The clients' requests are the first events of a turn. They were taken while the server served, and must not reach a later leader if that
-//! has ended since. The protocol gets its inputs through [`pass_to_protocol`].
+//! Client requests are the first events of an iteration. They were accepted while the server was serving, and must not reach a
+//! later leader if it has stopped since. The protocol receives its inputs through [`pass_to_protocol`].
 //!
-//! An event may advance the tree before the results of the previous event were sent. So the tree is not read until all results are sent;
-//! otherwise a client could see a change before its watch event. No client input is handled between the first event of a turn and its end.
+//! An event may advance the tree before the results of the previous event are sent. The tree is therefore not read until all
+//! results are sent; otherwise a client could see a change before its watch event. No client input is handled between the first
+//! event of an iteration and its end.
 
 use crate::{Connections, Outcome, ServerView};
 use alloc::vec::Vec;
@@ -21,10 +22,10 @@ use consensus::{Consensus, Input, Instant, Position, Role, SessionNote};
 use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, RequestToken};
 use zab::{Message, Packet};
 
-/// Room for so much news is kept from turn to turn.
+/// Maximum capacity of the output queue that is retained between iterations.
 const NEWS_RESERVED: usize = 4096;
 
-/// A result of a turn that concerns clients.
+/// A client-visible result of an iteration.
 pub(crate) enum TurnOutputForClients {
     Happened(Position, Vec<znodes::Event>),
     Answer(RequestToken, Outcome),
@@ -41,11 +42,13 @@ pub fn pass_to_protocol<C: Consensus<Message = Message>>(
 ) {
     let leads = protocol.role() == Role::Leader;
     match input {
-        // A Java learner expects the answer between the commits of the writes that it sent before and after (`CommitProcessor.run`).
+        // A Java learner expects the response between the commits of the writes that it sent before and after the sync
+        // (`CommitProcessor.run`).
         Input::Receive { from, message: message @ Message::Packet(Packet::SyncRequest) } if leads => {
             protocol.receive_in_order(from, message, effects);
         }
-        // A ping beyond the epoch only confirms the leader for a sync. There may be thousands per second, so it collects no sessions.
+        // A ping with a higher epoch only confirms leadership for a sync. There may be thousands per second, so it does not
+        // collect session touches.
         Input::Receive { message: Message::Packet(Packet::Ping { last, .. }), .. }
             if !leads && last.epoch <= protocol.state().epoch =>
         {
@@ -56,7 +59,7 @@ pub fn pass_to_protocol<C: Consensus<Message = Message>>(
     }
 }
 
-/// Whether the leader is to hear of this server's clients [before](Connections::before) this event.
+/// Whether session touches must be reported to the leader [before](Connections::before_event) this event.
 pub fn wants_signs_of_life<Machine, Request, Query>(event: &Event<Machine, Request, Query>, role: Role) -> bool {
     match event {
         Event::Timeout | Event::Report(ProtocolReport::TimersChecked) => role == Role::Leader,
@@ -66,9 +69,9 @@ pub fn wants_signs_of_life<Machine, Request, Query>(event: &Event<Machine, Reque
 }
 
 impl Connections {
-    /// What the leader is to hear before the replica is given `event`: which sessions were heard from. A leader hears it of its own clients
-    /// before it looks who has expired, and of any other server's with the answer to its ping (Java: `LearnerSessionTracker.snapshot`), which
-    /// counts from its arrival.
+    /// Returns the session touches to report before the replica handles `event`. The leader collects its own before it checks for
+    /// expired sessions. Other servers send theirs in the ping response (Java: `LearnerSessionTracker.snapshot`), and those
+    /// timeouts restart on arrival.
     pub fn before<Machine, Request, Query>(
         &mut self,
         event: &Event<Machine, Request, Query>,
@@ -88,35 +91,35 @@ impl Connections {
         (!touched.is_empty()).then_some(SessionNote::Touched(touched))
     }
 
-    /// A transaction was applied, and this is what watchers want to hear of it: nodes that changed, and sessions that ended.
+    /// Buffers the events of an applied transaction: node changes and closed sessions.
     pub fn on_happened(&mut self, position: Position, events: Vec<znodes::Event>) {
         self.told.push(TurnOutputForClients::Happened(position, events));
     }
 
-    /// What was asked under `token` ended so.
+    /// Buffers the outcome of request `token`.
     pub fn on_answer(&mut self, token: RequestToken, outcome: Outcome) {
         self.told.push(TurnOutputForClients::Answer(token, outcome));
     }
 
-    /// The leader has said this of a session.
+    /// Buffers a session message from the leader.
     pub fn on_session(&mut self, note: SessionNote) {
         self.told.push(TurnOutputForClients::Session(note));
     }
 
-    /// Clients may be served from now on, or not any more. When they may not, everything that waited was refused before, and all clients are
-    /// let go (Java shuts its server down and begins anew).
+    /// Records that the server started or stopped serving. When it stops, all pending requests have already been rejected, and
+    /// all clients are disconnected (Java shuts down its server and starts a new one).
     pub fn on_serving(&mut self, serving: bool) {
         if !serving {
             self.told.push(TurnOutputForClients::ServesNoMore);
         }
     }
 
-    /// Whether nothing has come about for clients since the last turn ended.
+    /// Whether no results have been buffered since the last iteration ended.
     pub fn is_settled(&self) -> bool {
         self.told.is_empty()
     }
 
-    /// Ends the turn: sends all its results to the clients, then answers the waiting reads from the tree.
+    /// Sends all results of the iteration to the clients, then serves the queued reads from the tree.
     pub fn settle(&mut self, view: &ServerView<'_>) {
         #[cfg(feature = "mutants")]
         if self.mutant == Some(crate::Mutant::AnswersBeforeWatches) {
@@ -146,11 +149,11 @@ impl Connections {
         });
     }
 
-    /// Does something that looks at the server as it is now.
+    /// Runs `work`, which may read the current server state. No results may be buffered.
     pub(crate) fn act(&mut self, view: &ServerView<'_>, work: impl FnOnce(&mut Connections)) {
-        assert!(self.told.is_empty(), "a client is heard, or answered from the tree, before all that has happened was told");
+        assert!(self.told.is_empty(), "client request processed before the iteration's results were sent");
         if core::mem::replace(&mut self.was_read_only, view.read_only) && !view.read_only {
-            // There may be a leader: who could only read is to come again.
+            // There may be a leader now, so make read-only clients reconnect.
             self.close_all();
         }
         self.note_changes(view);

@@ -1,33 +1,33 @@
-//! The view of the server that is used to answer clients.
+//! The view of the server state that is used to serve clients.
 
 use consensus::{Instant, Position, Role};
 use core::cell::Cell;
 use replica::Status;
 use znodes::Tree;
 
-/// The server's state at one moment. Nothing is written while the view exists.
+/// A point-in-time view of the server. No writes are applied while it exists.
 pub struct ServerView<'a> {
     pub(crate) tree: &'a Tree,
     /// The last transaction, as reported to clients.
     pub(crate) zxid: i64,
-    /// A client that has seen more is sent away.
+    /// Clients that have seen a later zxid are rejected.
     pub(crate) zxid_max: i64,
-    /// Where the epoch begins that this server leads.
+    /// Start of the epoch that this server leads, or zero.
     pub(crate) led: Position,
     pub(crate) now: Instant,
     /// Whether clients are served.
     pub(crate) serving: bool,
-    /// Whether those are who put up with reading only.
+    /// Whether only clients that accept read-only mode are served.
     pub(crate) read_only: bool,
     pub(crate) work: ReplyBytesThisStep,
 }
 
 impl<'a> ServerView<'a> {
-    /// The view after all results of a turn were sent to clients: see [`crate::turn`]. `alone`: the server is standalone.
+    /// Creates the view for use after all results of an iteration are sent. See [`crate::iteration`].
     pub fn new(tree: &'a Tree, status: &Status, alone: bool, serving: bool, now: Instant) -> ServerView<'a> {
         let told = last_told(status, alone, serving);
-        // A serving server has everything that was committed before its leader's epoch. So it has all that (epoch, 0) stands for, which is
-        // the zxid that the leader reports.
+        // A serving server has everything that was committed before its leader's epoch. It is therefore up to date with (epoch,
+        // 0), the zxid that the leader reports.
         let epoch = if alone || !serving { 0 } else { status.epoch };
         ServerView {
             tree,
@@ -41,14 +41,14 @@ impl<'a> ServerView<'a> {
         }
     }
 
-    /// The same while there is no leader: who wants to read only is served all the same.
+    /// Switches the view to read-only mode, for use while there is no leader.
     pub fn read_only(self) -> ServerView<'a> {
         ServerView { serving: false, read_only: true, ..self }
     }
 }
 
-/// The last transaction, as reported to clients. Until the first write of its epoch, an ensemble's leader reports the start of that epoch,
-/// which is no transaction (Java: `Leader.startZkServer`). Its followers report what they hold.
+/// The last position, as reported to clients. Until the first write of its epoch, an ensemble's leader reports the start of that
+/// epoch, which is not a transaction (Java: `Leader.startZkServer`). Followers report their last applied transaction.
 pub fn last_told(status: &Status, alone: bool, serving: bool) -> Position {
     status.applied.max(led(status, alone, serving))
 }
@@ -57,11 +57,11 @@ fn led(status: &Status, alone: bool, serving: bool) -> Position {
     if status.role == Role::Leader && serving && !alone { Position::new(status.epoch, 0) } else { Position::ZERO }
 }
 
-/// Bytes of answers that are made at one moment, for all clients together, before everything else on this thread has its turn.
+/// Budget of reply bytes per step, across all clients, before yielding to other work on this thread.
 pub(crate) const WORK_MAX: usize = 1 << 20;
 
-/// The bytes of the replies that were built in one step. The queued output does not show this number: a reply that turned out too long was
-/// built too, but leaves only 20 bytes.
+/// Bytes of replies built in one step. This can exceed the queued output, because an oversized reply is built and then replaced
+/// by a 20-byte error.
 #[derive(Default)]
 pub(crate) struct ReplyBytesThisStep(Cell<usize>);
 
@@ -70,7 +70,7 @@ impl ReplyBytesThisStep {
         self.0.set(self.0.get().saturating_add(bytes));
     }
 
-    /// Whether what is still to be answered has to wait for another moment.
+    /// Whether the remaining requests must wait for the next step.
     pub(crate) fn is_enough(&self) -> bool {
         self.0.get() > WORK_MAX
     }

@@ -11,17 +11,17 @@ use znodes::{Acl, AddMode, ErrorCode, Event, FiredWatch, Permissions, SetWatches
 use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_added_watch, encode_event, encode_header};
 use zookeeper_wire::opcode;
 
-/// What happened while a client was away has no zxid of its own.
+/// Events that a client missed while disconnected have no zxid.
 const WHILE_AWAY: i64 = -1;
-/// So many watches come or go at one view, before everything else on this thread has its turn.
+/// Maximum number of watches added or removed per step, before yielding to other work on this thread.
 const AT_ONCE: usize = 1000;
-/// A watch counts as an answer of so many bytes.
+/// Cost of one watch against the step budget.
 pub(crate) const WATCH_WORK: usize = WORK_MAX / AT_ONCE;
-/// What a connection that closes takes along at once.
+/// Maximum number of watches removed synchronously when a connection closes.
 const FEW: usize = 16;
 
 impl Connections {
-    /// A transaction was applied: notifies the watchers, and disconnects the clients of sessions that ended.
+    /// Notifies watchers of an applied transaction, and disconnects the clients of closed sessions.
     pub(crate) fn happened(&mut self, position: Position, events: &[Event]) {
         for event in events {
             match event {
@@ -40,7 +40,7 @@ impl Connections {
         }
     }
 
-    /// Watchers who may not read a node hear nothing of it (CVE-2024-23944).
+    /// Watchers without read permission on a node get no events for it (CVE-2024-23944).
     fn may_read(&self, watcher: ConnectionId, acl: &[Acl]) -> bool {
         let Some(connection) = self.get(watcher).filter(|connection| connection.stage != ConnectionStage::Closing) else {
             return false;
@@ -66,7 +66,7 @@ impl Connections {
         }
     }
 
-    /// Events leave before the answer to anything that is asked from now on.
+    /// Appends events to the watchers' output, ahead of the reply to any later request.
     fn tell_watchers(&mut self, zxid: i64, fired: &[FiredWatch<ConnectionId>]) {
         // All watchers of one change get the same bytes.
         let mut last: Option<(WatchEventKind, Arc<str>, Bytes)> = None;
@@ -90,14 +90,14 @@ impl Connections {
         }
     }
 
-    /// A connection has closed. Nobody waits until all its watches are gone: they fire for nobody.
+    /// Starts removing a closed connection's watches. The remainder is swept later, and delivers no events in the meantime.
     pub(crate) fn unwatch(&mut self, id: ConnectionId) {
         if self.watches.forget(id, FEW) == FEW {
             self.leaving.push_back(id);
         }
     }
 
-    /// Nobody watches anything any more. What so many watches take is freed beside everything else.
+    /// Removes all watches. A large table is freed in the background.
     pub(crate) fn unwatch_all(&mut self) {
         self.leaving.clear();
         let watches = core::mem::take(&mut self.watches);
@@ -106,22 +106,22 @@ impl Connections {
         }
     }
 
-    /// Whether watches of connections that are closed are still to be [swept up](Connections::sweep).
+    /// Whether closed connections still have watches to [sweep](Connections::sweep).
     pub fn has_leftovers(&self) -> bool {
         !self.leaving.is_empty()
     }
 
-    /// Watches that are nobody's any more, and so many that to free them takes a while.
+    /// Takes a discarded watch table that is expensive to drop.
     pub fn take_discarded(&mut self) -> Option<Watches<ConnectionId>> {
         self.discarded.take()
     }
 
-    /// Takes away some watches of connections that are closed. Whether there are more.
+    /// Removes a batch of watches of closed connections. Returns whether more remain.
     pub fn sweep(&mut self) -> bool {
         self.sweep_some(AT_ONCE)
     }
 
-    /// While watches come, others go: there are never more than there were watched at one time.
+    /// Sweeps one orphaned watch for each watch added, so that the total never exceeds the peak number of live watches.
     pub(crate) fn make_room(&mut self, watched_before: usize) {
         self.sweep_some(self.watches.len().saturating_sub(watched_before));
     }
@@ -139,8 +139,8 @@ impl Connections {
         !self.leaving.is_empty()
     }
 
-    /// setWatches, setWatches2: a client that is back names what it watched. What it missed it hears at once. If it names much, others
-    /// have their turn in between.
+    /// Handles setWatches and setWatches2: restores a reconnected client's watches, and immediately sends the events that it
+    /// missed. Large requests are processed in batches, yielding to other clients.
     pub(crate) fn renew_watches(
         &mut self,
         view: &ServerView<'_>,

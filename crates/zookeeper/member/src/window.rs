@@ -47,7 +47,7 @@ impl Connections {
         bytes
     }
 
-    /// A request has its response.
+    /// Releases a completed request's reservation and wakes the blocked connections.
     pub(crate) fn release_window(&mut self, bytes: usize) {
         self.window.bytes -= bytes;
         for id in core::mem::take(&mut self.window.blocked) {

@@ -58,6 +58,6 @@ fn a_client_that_lets_events_pile_up_holds_a_bounded_memory() {
         world.turn();
         world.output(writer);
     }
-    let piled = world.connections.get(watcher).expect("a test has no socket that could be full").output.len();
-    assert!(piled > 30_000, "{piled}: events are not held back");
+    let piled = world.connections.get(watcher).expect("connection is still open").output.len();
+    assert!(piled > 30_000, "only {piled} bytes buffered: events must not be throttled");
 }

@@ -1,4 +1,4 @@
-//! Sessions that only one server knows.
+//! Tests of local sessions.
 
 use super::*;
 use consensus::SessionNote;
@@ -21,7 +21,7 @@ fn ephemeral(path: &str) -> WriteOp {
     }
 }
 
-/// A client comes back with its session.
+/// Opens a new connection that resumes `session`.
 fn come_back(world: &mut World, session: i64) -> ConnectionId {
     let id = world.connect();
     world.send(id, &greeting(session, Bytes::copy_from_slice(&password(session)), 0));
@@ -46,7 +46,7 @@ fn a_local_session_begins_lives_and_ends_without_the_leader() {
     assert!(world.is_closed(id) && world.connections.take_requests().is_empty());
     world.call(again, &RequestWithHeader::write(3, set("/a", "y")));
     world.call(again, &RequestWithHeader::write(4, WriteOp::CloseSession));
-    assert!(world.heard(again).is_empty(), "the end has its turn after what was written");
+    assert!(world.heard(again).is_empty(), "closeSession must wait for the earlier write");
     world.turn();
     assert_eq!(world.heard(again), ["3 ok", "4 ok"]);
     assert!(world.is_closed(again) && world.connections.local_sessions().is_empty());
@@ -61,16 +61,16 @@ fn the_whole_ensemble_knows_a_session_before_it_has_an_ephemeral_node() {
     for wanted in [ephemeral("/e"), WriteOp::Multi(vec![create("/a", ""), ephemeral("/e")])] {
         let mut world = world(true);
         let id = world.client();
-        let session = world.connections.session_of(id).expect("it is open");
+        let session = world.connections.session_of(id).expect("connection is open");
         world.call(id, &RequestWithHeader::write(1, create("/first", "")));
         world.call(id, &RequestWithHeader::write(2, wanted));
         world.call(id, &RequestWithHeader::write(3, ephemeral("/f")));
         assert!(world.connections.local_sessions().is_empty());
         world.turn();
         assert_eq!(world.heard(id), ["1 ok", "2 ok", "3 ok"]);
-        assert_eq!(world.tree.stat("/e").expect("it was created").ephemeral_owner, session);
+        assert_eq!(world.tree.stat("/e").expect("node exists").ephemeral_owner, session);
         assert_eq!(world.tree.sessions().len(), 1);
-        assert_eq!(world.connections.signs_of_life().len(), 1, "the leader hears of it from now on");
+        assert_eq!(world.connections.signs_of_life().len(), 1, "an upgraded session is reported to the leader");
         come_back(&mut world, session);
         let notes = world.connections.take_requests().notes;
         assert_eq!(notes, [SessionNote::Revalidate { session, timeout: 10_000 }]);
@@ -113,7 +113,7 @@ fn without_upgrading_an_ephemeral_node_is_refused() {
 fn a_local_session_ends_after_its_time_out_of_silence_and_not_with_its_connection() {
     let mut world = world(false);
     let id = world.client();
-    let session = world.connections.session_of(id).expect("it is open");
+    let session = world.connections.session_of(id).expect("connection is open");
     let wait = |world: &mut World, seconds| {
         world.now = world.now + Duration::from_secs(seconds);
         world.look(|connections, view| connections.close_silent(view));
@@ -134,7 +134,7 @@ fn a_local_session_ends_after_its_time_out_of_silence_and_not_with_its_connectio
 fn a_local_session_goes_on_under_the_next_leader() {
     let mut world = world(false);
     let id = world.client();
-    let session = world.connections.session_of(id).expect("it is open");
+    let session = world.connections.session_of(id).expect("connection is open");
     world.serving = false;
     world.connections.on_serving(false);
     world.settle();

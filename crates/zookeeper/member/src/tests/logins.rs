@@ -1,4 +1,4 @@
-//! Clients that log in by SASL.
+//! Tests of SASL client authentication.
 
 use super::World;
 use crate::{KerberosOutcome, LoginSettings};
@@ -19,16 +19,16 @@ fn logins() -> LoginSettings {
     LoginSettings { users: Some(BTreeMap::from(users)), super_users: vec!["ann".to_owned()], ..LoginSettings::default() }
 }
 
-/// What a frame holds behind its header: a text.
+/// Returns the token of a SASL reply as a string.
 fn text(output: &[u8]) -> String {
-    String::from_utf8(output[24..].to_vec()).expect("a text")
+    String::from_utf8(output[24..].to_vec()).expect("token is UTF-8")
 }
 
-/// Logs in; returns what the server answered at last.
+/// Runs a DIGEST-MD5 exchange and returns the server's final reply.
 fn log_in(world: &mut World, id: crate::ConnectionId, user: &str, password: &str) -> vec::Vec<u8> {
     world.call(id, &sasl(1, b""));
     let challenge = text(&world.output(id));
-    let answer = CLIENTS.answer(challenge.as_bytes(), "c", user, password).expect("a challenge");
+    let answer = CLIENTS.answer(challenge.as_bytes(), "c", user, password).expect("valid challenge");
     world.call(id, &sasl(2, &answer.text));
     world.output(id).to_vec()
 }
@@ -44,7 +44,7 @@ fn a_client_logs_in_once() {
     assert!(text(&log_in(&mut world, id, "bob", "secret")).starts_with("rspauth="));
     assert_eq!(known_as(&world, id), ["ip", "sasl"]);
     world.call(id, &sasl(3, b""));
-    assert_eq!(world.output(id)[16..], [0xff, 0xff, 0xff, 0x8d, 0xff, 0xff, 0xff, 0xff], "AUTHFAILED, and no token");
+    assert_eq!(world.output(id)[16..], [0xff, 0xff, 0xff, 0x8d, 0xff, 0xff, 0xff, 0xff], "expected AUTHFAILED with a null token");
     assert!(world.is_closed(id));
 
     let other = world.client();
@@ -79,7 +79,7 @@ fn who_fails_to_log_in_goes_unless_it_may_stay() {
     }
 }
 
-/// A client that has sent two tokens and a ping at once, to a server that serves only those who have logged in.
+/// Sets up a server that requires SASL, and a client that has pipelined two tokens and a ping.
 fn hasty_client() -> (World, crate::ConnectionId) {
     let required = vec!["sasl".to_owned()];
     let mut world =

@@ -1,4 +1,5 @@
-//! Reads that relays answer, and writes decoded on a client's thread. The simulator tries the moments between the server's steps.
+//! Tests of relayed reads and of writes decoded on the client's thread. The simulator covers interleavings with the server's
+//! steps.
 
 use super::*;
 use crate::published::{NODES_MAX, PublishedNode, UpdateKind};
@@ -11,12 +12,12 @@ pub(super) struct Relays {
     published: PublishedNodes,
     relays: HashMap<ConnectionId, ConnectionRelay>,
     decoders: HashMap<ConnectionId, WriteDecoder>,
-    /// Reads that they have answered.
+    /// Number of reads served by the relays.
     answered: usize,
 }
 
 impl Relays {
-    /// What the relay does not answer.
+    /// Feeds `bytes` to the relay and returns the input that it forwards.
     pub(super) fn pass_on(&mut self, id: ConnectionId, now: Instant, bytes: &[u8]) -> (Vec<u8>, DecodedWrites) {
         let decoded = self.decoders.entry(id).or_insert_with(|| WriteDecoder::new(self.published.frame_bytes_max)).decode(bytes);
         let relay = self.relays.entry(id).or_default();
@@ -46,7 +47,7 @@ impl Sockets for Relays {
 }
 
 impl World {
-    /// A world with relays, and a client that has created `/a`.
+    /// Creates a harness with relays, and a client that has created `/a`.
     fn with_relays() -> (World, ConnectionId) {
         let mut world = World::new();
         let published = world.connections.begin_publishing();
@@ -63,10 +64,10 @@ impl World {
     }
 
     fn relayed(&self) -> usize {
-        self.relays.as_ref().expect("there are relays").answered
+        self.relays.as_ref().expect("relays are enabled").answered
     }
 
-    /// Whether a relay answers this, and what the client gets.
+    /// Sends a request. Returns whether the relay served it, and the reply.
     fn ask_relay(&mut self, id: ConnectionId, call: &RequestWithHeader) -> (bool, BytesMut) {
         let before = self.relayed();
         self.call(id, call);
@@ -77,7 +78,7 @@ impl World {
         self.ask_relay(id, &RequestWithHeader::read(2, get(path), false)).0
     }
 
-    /// Reads a node until a relay answers.
+    /// Reads a node twice, and asserts that the relay serves the second read.
     fn publish(&mut self, id: ConnectionId, path: &str) {
         self.is_relayed(id, path);
         assert!(self.is_relayed(id, path), "{path}");
@@ -216,13 +217,13 @@ fn a_read_that_is_refused_or_has_a_long_answer_publishes_nothing() {
 fn no_more_than_so_many_nodes_stay_published() {
     let (mut world, client) = World::with_relays();
     world.publish(client, "/a");
-    let node = world.tree.share("/a").expect("it is there");
+    let node = world.tree.share("/a").expect("node exists");
     let named =
         |number| PublishedNode { node: PublishableNode { path: format!("/{number}").into(), ..node.clone() }, children: None };
     let (nodes, until) = ((0..NODES_MAX).map(named).collect(), Instant::NEVER);
-    world.relays.as_mut().expect("there are relays").update(PublishedUpdate(UpdateKind::Publish { nodes, zxid: 0, until }));
+    world.relays.as_mut().expect("relays are enabled").update(PublishedUpdate(UpdateKind::Publish { nodes, zxid: 0, until }));
     assert!(!world.is_relayed(client, "/a"));
-    assert!(world.is_relayed(client, "/a"), "what is still read comes back");
+    assert!(world.is_relayed(client, "/a"), "a read republishes the node");
 }
 
 #[test]
@@ -242,7 +243,7 @@ fn nothing_is_read_once_the_server_serves_no_more_or_has_hung_for_a_tick() {
     world.publish(client, "/a");
     world.now = world.now + world.tree.settings().tick;
     assert!(!world.is_relayed(client, "/a"));
-    assert!(world.is_relayed(client, "/a"), "the server has answered");
+    assert!(world.is_relayed(client, "/a"), "the server renewed the publication");
     world.serving = false;
     world.connections.on_serving(false);
     world.settle();
@@ -256,14 +257,14 @@ fn a_relay_holds_little_for_a_client_that_does_not_read() {
     (0..2_000).for_each(|xid| world.call(client, &RequestWithHeader::read(xid, get("/a"), false)));
     let mut heard = world.output(client);
     assert!(heard.len() < crate::relay::BUFFER_BYTES + 100, "{}", heard.len());
-    // There is room again, and answers wait at the server.
+    // The relay has capacity again, but earlier replies are still queued on the server.
     world.call(client, &RequestWithHeader::read(2_000, get("/a"), false));
     for _ in 0..4 {
         world.look(|connections, view| connections.resume(view, client));
         heard.extend_from_slice(&world.output(client));
     }
     for xid in 0..=2_000_i32 {
-        let reply = frame(&mut heard, 1 << 10).expect("frames").expect("an answer to each");
+        let reply = frame(&mut heard, 1 << 10).expect("valid frame").expect("one reply per request");
         assert_eq!(reply[..4], xid.to_be_bytes());
     }
 }
@@ -275,10 +276,10 @@ fn relayed_reads_are_counted_as_the_servers_own_and_keep_the_session_alive() {
         world.publish(client, "/a");
         world.connections.signs_of_life();
         if !has_relays {
-            world.relays.as_mut().expect("there are relays").relays.values_mut().for_each(ConnectionRelay::revoke_permit);
+            world.relays.as_mut().expect("relays are enabled").relays.values_mut().for_each(ConnectionRelay::revoke_permit);
         }
         let count = |world: &mut World| {
-            let relay = world.relays.as_mut().and_then(|relays| relays.relays.get_mut(&client)).expect("its relay");
+            let relay = world.relays.as_mut().and_then(|relays| relays.relays.get_mut(&client)).expect("client has a relay");
             relay.take_reads().inspect(|reads| world.connections.count_relayed(client, reads)).is_some()
         };
         count(&mut world);
@@ -306,16 +307,16 @@ fn framed(calls: &[RequestWithHeader]) -> BytesMut {
 fn a_write_that_was_decoded_on_the_clients_thread_is_not_decoded_again() {
     let (mut world, client) = World::with_relays();
     world.is_relayed(client, "/a");
-    // The relay answers the read, so the server's count of bytes differs from the client's.
+    // The relay serves the read, so the server's stream offset differs from the client's.
     let calls = |data| framed(&[RequestWithHeader::read(2, get("/a"), false), RequestWithHeader::write(3, set("/a", data))]);
-    let relays = world.relays.as_mut().expect("there are relays");
+    let relays = world.relays.as_mut().expect("relays are enabled");
     let (relay, decoded) = (relays.relays.entry(client).or_default(), WriteDecoder::new(1000).decode(&calls("decoded")));
     assert_eq!(relay.receive(&relays.published, world.now, &calls("the raw"), decoded), 1);
     let (bytes, decoded) = (relay.take_input(usize::MAX), relay.take_decoded());
     world.connections.add_decoded(client, decoded);
     world.look(|connections, view| connections.receive(view, client, &bytes));
     assert_eq!(world.connections.take_requests().writes[0].1.op, set("/a", "decoded"));
-    assert_eq!(world.connections.get(client).expect("it is there").decoded.bytes(), 0);
+    assert_eq!(world.connections.get(client).expect("connection exists").decoded.bytes(), 0);
 }
 
 #[test]
@@ -336,7 +337,7 @@ fn requests_are_answered_alike_wherever_a_read_cuts_them() {
         bytes.chunks(piece).for_each(|piece| world.send(client, piece));
         world.turn();
         world.turn();
-        assert_eq!(world.heard(client), ["2 one", "3 ok", "4 two", "5 ok", "6 error -101", "7 four"], "pieces of {piece}");
+        assert_eq!(world.heard(client), ["2 one", "3 ok", "4 two", "5 ok", "6 error -101", "7 four"], "chunk size {piece}");
     }
 }
 
@@ -357,7 +358,7 @@ fn decoded_writes_wait_for_their_bytes_and_are_dropped_when_memory_is_short() {
     for (others_bytes, wanted) in [(0, "decoded"), (100 << 20, "the raw")] {
         let (mut world, client) = World::with_relays();
         let calls = |data| framed(&[3, 4].map(|xid| RequestWithHeader::write(xid, set("/a", data))));
-        let relays = world.relays.as_mut().expect("there are relays");
+        let relays = world.relays.as_mut().expect("relays are enabled");
         let relay = relays.relays.entry(client).or_default();
         relay.receive(&relays.published, world.now, &calls("the raw"), WriteDecoder::new(1000).decode(&calls("decoded")));
         let (first, decoded, rest) = (relay.take_input(10), relay.take_decoded(), relay.take_input(usize::MAX));

@@ -1,4 +1,4 @@
-//! Tests of the order of requests, and of the errors for those that cannot be served.
+//! Tests of request ordering, backpressure and error replies.
 
 use super::*;
 use zookeeper_wire::client::RequestBody;
@@ -12,7 +12,7 @@ fn a_session_sees_its_own_earlier_writes_and_not_its_later_ones() {
     world.call(id, &RequestWithHeader::read(3, get("/a"), false));
     world.call(id, &RequestWithHeader::write(4, set("/a", "two")));
     world.call(id, &RequestWithHeader::read(5, get("/a"), false));
-    assert_eq!(world.heard(id), ["1 error -101"], "what was asked before the write is answered at once");
+    assert_eq!(world.heard(id), ["1 error -101"], "the read before the write is served immediately");
     assert_eq!(world.connections.requests.writes.len(), 1, "the second write waits for the read before it");
     assert!(!world.connections.is_listening_to(id));
     world.turn();
@@ -121,10 +121,10 @@ fn who_does_not_read_is_not_answered_for_ever() {
     for xid in 2..100 {
         world.call(id, &RequestWithHeader::read(xid, get("/big"), false));
     }
-    let held = world.connections.get(id).expect("alive").output.len();
-    assert!(held < 500_000, "{held} bytes are held for it");
+    let held = world.connections.get(id).expect("connection exists").output.len();
+    assert!(held < 500_000, "{held} bytes buffered");
     assert!(!world.connections.is_listening_to(id));
-    // It reads, and hears the rest, piece by piece.
+    // As the client reads, it receives the remaining replies in batches.
     let mut replies = 0;
     for _ in 0..100 {
         replies += world.hear(id).len();
@@ -144,7 +144,7 @@ fn many_requests_that_wait_keep_others_from_adding_to_them() {
     assert!(world.connections.requests.writes.len() <= 12, "{}", world.connections.requests.writes.len());
     assert!(!world.connections.is_listening_to(id));
     let other = world.connect();
-    assert!(world.connections.is_listening_to(other), "who has nothing outstanding is heard");
+    assert!(world.connections.is_listening_to(other), "a client without pending requests is not throttled");
     for _ in 0..20 {
         world.turn();
     }
@@ -244,13 +244,13 @@ fn answers_that_were_too_long_are_made_one_at_a_time() {
         assert_eq!(world.heard(id), [format!("{xid} error -5")]);
         assert_eq!((world.connections.has_more(id), world.connections.is_listening_to(id)), (xid < 4, xid == 4));
         world.call(other, &RequestWithHeader::read(xid, get("/none"), false));
-        assert_eq!(world.heard(other), [format!("{xid} error -101")], "others are not kept waiting");
+        assert_eq!(world.heard(other), [format!("{xid} error -101")], "other clients are not blocked");
         world.look(|connections, view| connections.resume(view, id));
     }
     world.send(id, &half);
     assert_eq!(world.heard(id), ["5 error -5"]);
 
-    // The same behind a write, which they wait for.
+    // Repeat with the reads queued behind a write.
     world.call(id, &RequestWithHeader::write(6, create("/a", "")));
     for xid in 7..=8 {
         world.call(id, &RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get("/big"); 100]), false));
@@ -274,7 +274,7 @@ fn proofs_are_looked_at_and_failures_end_the_connection() {
     let id = world.client();
     world.call(id, &auth("digest", "super:superpw"));
     assert_eq!(world.heard(id), ["-4 ok"]);
-    let schemes: Vec<&str> = world.connections.get(id).expect("alive").ids.iter().map(|id| id.scheme.as_str()).collect();
+    let schemes: Vec<&str> = world.connections.get(id).expect("connection exists").ids.iter().map(|id| id.scheme.as_str()).collect();
     assert_eq!(schemes, ["ip", "super", "digest"]);
     world.call(id, &auth("kerberos", "me"));
     assert_eq!(world.heard(id), ["-4 error -115"]);
@@ -295,7 +295,7 @@ fn a_client_cannot_be_everybody() {
         assert_eq!(world.heard(many), ["-4 ok"]);
     }
     world.call(many, &auth("user1:password".to_owned()));
-    assert_eq!(world.heard(many), ["-4 ok"], "it is known as that one already");
+    assert_eq!(world.heard(many), ["-4 ok"], "a duplicate identity does not count toward the limit");
     world.call(many, &auth("user64:password".to_owned()));
     assert_eq!(world.heard(many), ["-4 error -115"]);
     assert!(world.is_closed(many));

@@ -12,7 +12,7 @@ fn an_event_comes_before_any_read_that_could_show_it() {
     world.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/a".to_owned() }, true));
     assert_eq!(world.heard(watcher), ["1 error -101"]);
     world.call(writer, &RequestWithHeader::write(1, create("/a", "x")));
-    // This read waits for the watcher's own write, and both are of the turn in which the node comes to be.
+    // The read waits for the watcher's own write. Both complete in the iteration that creates the node.
     world.call(watcher, &RequestWithHeader::write(2, create("/b", "")));
     world.call(watcher, &RequestWithHeader::read(3, get("/a"), false));
     world.turn();
@@ -25,11 +25,11 @@ fn the_answer_to_a_sync_names_nothing_that_a_watch_is_still_to_tell() {
     let (watcher, writer) = (world.client(), world.client());
     world.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/a".to_owned() }, true));
     world.hear(watcher);
-    // In one turn the leader answers, and then something is written.
+    // Within one iteration, the sync completes and then a write is applied.
     world.call(watcher, &RequestWithHeader::read(2, QueryOp::Sync { path: None }, false));
     let (token, query) = world.connections.take_requests().queries.remove(0);
     world.connections.on_answer(token, Answer::Read(world.tree.applied(), world.tree.read(query)));
-    let session = world.connections.session_of(writer).expect("it is open");
+    let session = world.connections.session_of(writer).expect("connection is open");
     assert!(world.apply(ClientWriteRequest { session, cxid: 1, ids: Vec::new(), op: create("/a", "") }).1.is_ok());
     world.settle();
     let zxids: Vec<i64> = world
@@ -57,7 +57,7 @@ fn a_watch_fires_once_a_lasting_one_until_it_is_removed() {
     assert_eq!(
         world.heard(id),
         ["event Created /a", "event ChildrenChanged /", "3 ok", "event Created /b", "4 ok"],
-        "each before the answer to whoever did it"
+        "each event precedes the reply to the write that caused it"
     );
     let remove = |xid| {
         let request = RequestBody::RemoveWatches { path: "/".to_owned(), which: WatcherType::Any };
@@ -121,7 +121,7 @@ fn many_watches_go_piece_by_piece_and_fire_for_nobody_meanwhile() {
     world.heard(stays);
     assert_eq!(world.connections.watches().len(), 2_501);
     world.leave(leaver);
-    assert!(world.connections.watches().len() > 1_000, "not all at once");
+    assert!(world.connections.watches().len() > 1_000, "watches are removed incrementally");
     // A new client in the same slot gets no events from these watches.
     let next = world.client();
     world.call(stays, &RequestWithHeader::write(2, create("/2499", "")));
@@ -155,7 +155,7 @@ fn others_have_their_turn_while_many_watches_are_renewed() {
     world.call(back, &RequestWithHeader { xid: -8, op: opcode::SET_WATCHES, request: RequestBody::SetWatches(renewal) });
     world.call(back, &RequestWithHeader::read(1, get("/gone"), false));
     assert_eq!(world.heard(back), ["event Deleted /gone"]);
-    // What happens now is missed by no watch, renewed or not.
+    // These writes must fire both the restored watches and those not yet restored.
     world.call(other, &RequestWithHeader::write(1, create("/0000", "")));
     world.call(other, &RequestWithHeader::write(2, create("/2400", "")));
     world.turn();
