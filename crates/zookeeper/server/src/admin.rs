@@ -1,16 +1,18 @@
 //! The HTTP endpoints for operators: the AdminServer's commands and the Prometheus metrics.
 //!
 //! ```text
-//!   GET /commands          a list of all            GET /commands/<name>   JSON (Java: org.apache.zookeeper.server.admin.Commands)
-//!   GET /commands/snapshot, POST /commands/restore     all data, as a file (`backup`, `restore`)
-//!   GET /metrics           on a port of its own (metricsProvider.httpPort)
-//!   GET /quorate/          the ensemble as this server sees it, in a browser, on both ports
-//!   GET /quorate/status    what this server is, and its latest decisions
-//!   GET /quorate/journal   all that its journal holds of them
+//!   GET  /commands            list of commands
+//!   GET  /commands/<name>     result as JSON (Java: org.apache.zookeeper.server.admin.Commands)
+//!   GET  /commands/snapshot   download all data (`backup`)
+//!   POST /commands/restore    replace all data (`restore`)
+//!   GET  /metrics             on a separate port (metricsProvider.httpPort)
+//!   GET  /quorate/            HTML status page, on both ports
+//!   GET  /quorate/status      server state and recent decisions
+//!   GET  /quorate/journal     all decisions in the journal
 //! ```
 //!
-//! Java's AdminServer listens on all addresses by default. Ours listens on 127.0.0.1: only `snapshot` and `restore` need a login. The other
-//! commands show every session, every watch and every client's address, or reset the statistics.
+//! Java's AdminServer listens on all addresses by default. Ours listens on 127.0.0.1, because only `snapshot` and `restore`
+//! require authentication. The other commands expose every session, watch and client address, or reset the statistics.
 
 mod backup;
 mod body;
@@ -42,11 +44,11 @@ use tokio::sync::Semaphore;
 use tracing::info;
 use zookeeper_storage::journal_tail;
 
-/// Monitors are few.
+/// Maximum number of concurrent connections per port. Monitoring needs only a few.
 const CONNECTIONS_MAX: usize = 64;
-/// How long one may take to say what it wants.
+/// Timeout for reading the request headers.
 const HEAD_PATIENCE: Duration = Duration::from_secs(10);
-/// After the operating system refused to hand over a connection.
+/// Delay after a failed `accept`.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The service that an HTTP port offers.
@@ -58,10 +60,10 @@ pub(crate) enum HttpServiceKind {
     Metrics,
 }
 
-/// Serves a port for as long as the server lives.
+/// Serves HTTP on `listener` until the server stops.
 pub(crate) async fn serve(clients: Rc<Clients>, listener: TcpListener, offer: HttpServiceKind) {
     if let Ok(address) = listener.local_addr() {
-        info!(%address, ?offer, "operators are let in");
+        info!(%address, ?offer, "listening for admin HTTP requests");
     }
     let (places, last) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), Rc::new(LastRuns::default()));
     loop {
@@ -99,13 +101,13 @@ async fn converse(clients: Rc<Clients>, stream: TcpStream, from: SocketAddr, off
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_PATIENCE);
-    // Who breaks off is not missed.
+    // Ignore connection errors: they affect only this client.
     let _ = http.serve_connection(TokioIo::new(stream), answer).await;
 }
 
 fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: HttpServiceKind) -> Response<ResponseBody> {
     let path = request.uri().path();
-    // A client that left a moment ago is not to be seen any more.
+    // Drop the watches of recently disconnected clients, so that the response omits them.
     clients.sweep();
     match offer {
         HttpServiceKind::Metrics if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) => {
@@ -135,12 +137,12 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<Respo
     let asked = match *request.method() {
         Method::GET | Method::HEAD => HttpMethod::Get,
         Method::POST => HttpMethod::Post,
-        _ => return text_of(clients, StatusCode::METHOD_NOT_ALLOWED, "text/plain", "GET or POST\n".to_owned()),
+        _ => return text_of(clients, StatusCode::METHOD_NOT_ALLOWED, "text/plain", "method not allowed: use GET or POST\n".to_owned()),
     };
     let (status, text) = commands::run(clients, asked, name, request.uri().query().unwrap_or(""));
     text_of(clients, status, "application/json", text)
 }
 
 fn not_found(clients: &Rc<Clients>) -> Response<ResponseBody> {
-    text_of(clients, StatusCode::NOT_FOUND, "text/plain", "there is nothing here\n".to_owned())
+    text_of(clients, StatusCode::NOT_FOUND, "text/plain", "not found\n".to_owned())
 }

@@ -14,8 +14,9 @@ use std::time::Duration;
 use znodes::{AuthSchemes, Settings};
 use zookeeper_storage::{OpenedStoreParts, Recovered};
 
-/// A leader may not know yet that it leads: Java's listens only then, and its learners knock five times, 100 ms apart
-/// (`Learner.connectToLeader`). Knocking more often for as long finds it sooner.
+/// Retry interval for connecting to the leader, which may not know yet that it was elected. A Java leader listens only once it
+/// does, and Java learners try five times, 100 ms apart (`Learner.connectToLeader`). More attempts in the same period connect
+/// sooner.
 const KNOCK_PAUSE: Duration = Duration::from_millis(20);
 const KNOCKS: u32 = 25;
 /// Minimum time without a leader before read-only mode begins (`QuorumPeer.run`).
@@ -23,7 +24,6 @@ const READ_ONLY_DELAY_MIN: Duration = Duration::from_secs(2);
 /// Maximum size of a leader's queue of writes. Java's followers limit only the number that they forward: by default 1,000 in total, of 1 MiB each.
 const QUEUED_BYTES_MAX: usize = 1 << 30;
 
-/// How the tree behaves.
 pub(crate) fn settings(config: &Config) -> Settings {
     Settings {
         me: config.me(),
@@ -52,7 +52,6 @@ pub(crate) fn settings(config: &Config) -> Settings {
     }
 }
 
-/// How the files are laid out and what may be trusted.
 pub(crate) fn layout(config: &Config) -> zookeeper_storage::Options {
     zookeeper_storage::Options {
         preallocate_bytes: config.prealloc_bytes,
@@ -64,7 +63,7 @@ pub(crate) fn layout(config: &Config) -> zookeeper_storage::Options {
     }
 }
 
-/// The tree that the newest snapshot holds.
+/// Loads the tree from the newest snapshot, or creates an empty one.
 pub(crate) fn tree(store: &OpenedStoreParts, restorer: &TreeFactory) -> Result<Tree, FatalError> {
     match &store.newest {
         Some(newest) => restorer.read(newest.read().map_err(|error| FatalError::Data(error.to_string()))?),
@@ -72,7 +71,7 @@ pub(crate) fn tree(store: &OpenedStoreParts, restorer: &TreeFactory) -> Result<T
     }
 }
 
-/// The two halves of the member that goes on from there.
+/// Builds the protocol runner and the replica from the recovered state.
 pub(crate) fn member(
     config: &Config,
     lists: &ServerLists,
@@ -89,7 +88,7 @@ pub(crate) fn member(
         notification_interval_max: config.notification_interval_max,
         observer_election_delay: config.observer_election_delay,
         connect_retry: KNOCK_PAUSE,
-        // Java's servers follow nobody whose list is older than theirs.
+        // Java servers do not follow a leader whose configuration version is older than theirs.
         configuration_version: config.ensemble.version,
         earlier: if config.reconfig.is_none() { lists.earlier() } else { Vec::new() },
         reconfiguration: reconfiguration(config),
@@ -105,16 +104,15 @@ pub(crate) fn member(
         before: recovered.before,
         trusted: recovered.trusted,
     };
-    // Not all servers are to take their snapshots at the same time (`SyncRequestProcessor.shouldSnapshot`).
+    // Randomize the thresholds so that the servers do not all snapshot at once (`SyncRequestProcessor.shouldSnapshot`).
     let mut chance = Chance::new(unforeseen());
     let spread = |whole: u64, chance: &mut Chance| whole / 2 + chance.below(whole / 2 + 1);
     let options = Options {
-        // A client gives up sooner, with its session; what a follower forwarded to a leader that is gone is answered when this
-        // server stops serving.
+        // The client's session times out first. Requests forwarded to a lost leader fail when this server stops serving.
         request_timeout: config.max_session_timeout,
         overload: OverloadPolicy::Backpressure { queued_bytes_max: QUEUED_BYTES_MAX },
         lost_link_timeout: config.sync_timeout(),
-        // The followers tell of their clients with each ping.
+        // Followers report session activity with each ping.
         stall_timeout: config.tick / 2,
         snapshot_entries: spread(config.snap_count, &mut chance).max(1),
         snapshot_bytes: spread(config.snap_bytes, &mut chance).max(1),

@@ -13,7 +13,8 @@ impl BlockingPool {
         BlockingPool(Arc::new(Semaphore::new(threads)))
     }
 
-    /// Does `work` in its turn. If nobody waits for it by then, it is not done; once begun, it keeps its thread to its end.
+    /// Runs `work` once a thread is available. Dropping the future cancels queued work; started work holds its thread until it
+    /// finishes.
     pub(crate) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
         let turn = self.0.clone().acquire_owned().await.map_err(io::Error::other)?;
         let (done, result) = oneshot::channel();
@@ -21,7 +22,7 @@ impl BlockingPool {
             let _ = done.send(work());
             drop(turn);
         })?;
-        result.await.map_err(|_| io::Error::other("a thread has panicked"))
+        result.await.map_err(|_| io::Error::other("blocking task panicked"))
     }
 }
 
@@ -41,6 +42,6 @@ mod tests {
         assert!(timeout(MOMENT, aside.run(move || begin.send(()))).await.is_err());
         drop(go_on);
         assert_eq!(aside.run(|| 7).await.ok(), Some(7));
-        assert!(begun.recv().is_err(), "nobody waited for it any more");
+        assert!(begun.recv().is_err(), "cancelled call must not run");
     }
 }

@@ -1,16 +1,16 @@
 //! The client side of the server: client sockets and four-letter words.
 //!
 //! ```text
-//!   socket ──▶ line ──▶ zookeeper_member::Connections ──▶ SharedServerState (requests)
+//!   socket ──▶ socket task ──▶ zookeeper_member::Connections ──▶ ReplicaThreadState (requests)
 //!                │  ▲                    ▲
-//!                ▼  └─ output            └── turns: what came of them
-//!   words: text for people and monitors
+//!                ▼  └─ output            └── results from the replica loop
+//!   four-letter words
 //! ```
 //!
-//! [`zookeeper_member`] decides which replies go to which client, and in which order. It has no sockets and no clocks. All requests from
-//! one socket read are answered with one write.
+//! [`zookeeper_member`] decides which replies go to which client, and in which order. It has no sockets and no clocks. The
+//! replies to all requests from one socket read are sent in one write.
 //!
-//! With several threads a line has a [`mailbox`] in place of its socket, and the socket is on one of the [`threads`].
+//! With multiple threads, the socket lives on one of the [`threads`], and the socket task uses a [`mailbox`] instead.
 
 mod halves;
 mod kerberos_auth;
@@ -46,7 +46,7 @@ use zookeeper_wire::words::FourLetterWord;
 
 /// Maximum bytes of this server's writes and syncs in flight.
 const WINDOW_BYTES: usize = 32 << 20;
-/// Bytes that one read takes from a socket at most.
+/// Maximum bytes per socket read.
 const SCRATCH_BYTES: usize = 64 << 10;
 
 /// Executes a four-letter word, given the mask argument of `stmk`. Returns the first page of the response and any further pages.
@@ -58,35 +58,34 @@ pub(crate) trait PagedResponse {
     fn next(&mut self, clients: &Clients) -> (String, bool);
 }
 
-/// The clients of this server.
+/// All client connections of this server.
 pub(crate) struct Clients {
     core: Rc<ReplicaThreadState>,
     connections: RefCell<Connections>,
     lines: RefCell<ClientSockets>,
-    /// `None`: the sockets are on this thread.
+    /// `None` if the sockets are on this thread.
     threads: Option<SocketThreads>,
-    /// Connections that have ended here, and whose last bytes are still on their threads.
+    /// Number of closed connections whose socket threads still have bytes to send.
     unsent: Cell<usize>,
-    /// What is still to be said to those who said a word.
+    /// The unsent pages of four-letter-word responses.
     rests: RefCell<HashMap<ConnectionId, Box<dyn PagedResponse>>>,
     tickets: kerberos_auth::KerberosLogins,
-    /// Words that are answered.
+    /// The enabled four-letter words.
     words: HashSet<FourLetterWord>,
     word_handler: WordHandler,
-    /// Wakes the task that does long cleanup work in small steps.
+    /// Wakes the incremental cleanup task.
     chores: Notify,
-    /// All connections read into the same memory, one after the other.
+    /// Read buffer shared by all connections.
     scratch: RefCell<Box<[u8]>>,
-    /// The mask of `stmk`, of which nothing depends.
+    /// Set by `stmk`. Has no effect.
     trace_mask: Cell<i64>,
     served_since: Cell<Instant>,
     stopping: watch::Sender<bool>,
-    /// There are no more turns.
+    /// Whether the replica loop has stopped.
     is_over: Cell<bool>,
 }
 
 impl Clients {
-    /// Nobody is connected yet.
     pub(crate) fn new(core: Rc<ReplicaThreadState>, word_handler: WordHandler) -> Rc<Clients> {
         let config = core.config();
         let settings = Settings {
@@ -114,7 +113,7 @@ impl Clients {
             word_handler,
             chores: Notify::new(),
             scratch: RefCell::new(vec![0; SCRATCH_BYTES].into_boxed_slice()),
-            // As ZooTrace has it.
+            // The default in Java's `ZooTrace`.
             trace_mask: Cell::new(0b1_0011_0010),
             served_since: Cell::default(),
             stopping: watch::Sender::new(false),
@@ -124,26 +123,24 @@ impl Clients {
         Rc::new(clients)
     }
 
-    /// The member.
     pub(crate) fn core(&self) -> &Rc<ReplicaThreadState> {
         &self.core
     }
 
-    /// The connections, to look at.
     pub(crate) fn connections(&self) -> Ref<'_, Connections> {
         self.connections.borrow()
     }
 
-    /// Lets other threads read what lies in their sockets, for so long at most.
+    /// Waits up to `timeout` for the socket threads to read their pending input.
     pub(crate) async fn catch_up(&self, patience: Duration) {
         if let Some(threads) = &self.threads {
             let _ = tokio::time::timeout(patience, threads.catch_up()).await;
-            // Then the lines here take it from their mailboxes.
+            // Let the socket tasks on this thread drain their mailboxes.
             tokio::task::yield_now().await;
         }
     }
 
-    /// Counts the reads that were answered on other threads. They are signs of life, too.
+    /// Records the reads served on socket threads, which also count as session activity.
     pub(crate) fn count_relayed(&self) {
         if self.threads.is_some() {
             self.lines.borrow().ids().for_each(|id| self.count_relayed_of(id));
@@ -156,17 +153,16 @@ impl Clients {
         }
     }
 
-    /// Whether a word is answered.
     pub(crate) fn is_allowed(&self, word: FourLetterWord) -> bool {
         self.words.contains(&word)
     }
 
-    /// `crst`.
+    /// Implements `crst`.
     pub(crate) fn reset_connections(&self) {
         self.connections.borrow_mut().reset_connections();
     }
 
-    /// `srst`.
+    /// Implements `srst`.
     pub(crate) fn reset(&self) {
         *self.core.metrics() = MemberCounters::default();
         self.connections.borrow_mut().reset_counters();
@@ -177,22 +173,22 @@ impl Clients {
         self.core.clock().now().as_nanos() / 1_000_000
     }
 
-    /// Milliseconds since it began to serve.
+    /// Milliseconds since this server last started serving.
     pub(crate) fn served_for(&self) -> u64 {
         self.core.clock().now().since(self.served_since.get()).as_millis() as u64
     }
 
-    /// `gtmk` and `stmk`.
+    /// The mask reported by `gtmk` and `stmk`.
     pub(crate) fn trace_mask(&self) -> i64 {
         self.trace_mask.get()
     }
 
-    /// `stmk`.
+    /// Implements `stmk`.
     pub(crate) fn set_trace_mask(&self, mask: i64) {
         self.trace_mask.set(mask);
     }
 
-    /// Whether clients are served: `leaderServes=no` keeps a leader's clients out.
+    /// Whether this server accepts client sessions. A leader with `leaderServes=no` does not.
     pub(crate) fn serves_clients(&self) -> bool {
         let config = self.core.config();
         self.core.serving() && (config.leader_serves || self.core.mode() != Mode::Leader)
@@ -203,12 +199,12 @@ impl Clients {
         !self.core.serving() && self.core.status().role == Role::Candidate && lock(&self.core.shared.protocol).serves_read_only
     }
 
-    /// Tells the connections something in the course of a turn: see [`zookeeper_member::turn`].
+    /// Gives mutable access to the connections during an iteration of the replica loop.
     pub(crate) fn tell<T>(&self, tell: impl FnOnce(&mut Connections) -> T) -> T {
         tell(&mut self.connections.borrow_mut())
     }
 
-    /// Clients may be served from now on, or not any more.
+    /// Called when the server starts or stops serving.
     pub(crate) fn on_serving(&self, serving: bool) {
         if serving {
             self.served_since.set(self.core.clock().now());
@@ -216,17 +212,18 @@ impl Clients {
         self.tell(|connections| connections.on_serving(serving));
     }
 
-    /// The turn is over.
+    /// Called at the end of each loop iteration.
     pub(crate) fn settle(&self) {
         self.look(Connections::settle);
     }
 
-    /// Called when this server stops in the middle of a turn. The turn's results are never sent to clients, and no more input is handled.
+    /// Called when the server stops in the middle of an iteration. Its results are never sent to clients, and no more input is
+    /// handled.
     pub(crate) fn turn_away(&self) {
         self.is_over.set(true);
     }
 
-    /// Changes something that concerns the connections as the server is now, and carries out what comes of it.
+    /// Runs `action` on the connections with the current server view, then processes their outputs.
     fn look(&self, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
         if self.is_over.get() {
             return;
@@ -241,7 +238,7 @@ impl Clients {
         self.carry_out();
         let words = self.connections.borrow_mut().take_words();
         for (id, word, mask) in words {
-            // A client that left a moment ago is not to be seen any more.
+            // Drop the watches of recently disconnected clients, so that the response omits them.
             self.sweep();
             self.count_relayed();
             let (text, rest) = (self.word_handler)(self, word, mask);
@@ -250,7 +247,7 @@ impl Clients {
         }
     }
 
-    /// Carries out what the connections want: sends, asks, writes the log.
+    /// Sends the connections' replies, submits their requests and logs their events.
     fn carry_out(&self) {
         let mut connections = self.connections.borrow_mut();
         connections.flush(&mut *self.lines.borrow_mut());
@@ -266,7 +263,7 @@ impl Clients {
             self.chores.notify_one();
         }
         if let Some(watches) = connections.take_discarded() {
-            // Without a thread to spare it is done here.
+            // If the spawn fails, the watches are dropped on this thread.
             let _ = std::thread::Builder::new().name("free".to_owned()).spawn(move || drop(watches));
         }
     }
@@ -279,7 +276,6 @@ impl Clients {
         self.carry_out();
     }
 
-    /// Sends the next page of a paged response.
     fn say_more(&self, id: ConnectionId) {
         if self.connections.borrow_mut().next_text(id, self.core.clock().now()) {
             let rest = self.rests.borrow_mut().remove(&id);
@@ -289,19 +285,19 @@ impl Clients {
         }
     }
 
-    /// Takes away some watches of clients that are gone. Whether there are more.
+    /// Removes a batch of watches of disconnected clients. Returns whether more remain.
     pub(crate) fn sweep(&self) -> bool {
         self.connections.borrow_mut().sweep()
     }
 
-    /// A client could not be let in: there was no agreement on how to encrypt, or its certificate is not good.
+    /// Records a failed TLS handshake or an invalid client certificate.
     fn refused(&self, address: SocketAddr, error: &std::io::Error) {
         use std::io::ErrorKind::{ConnectionReset, TimedOut, UnexpectedEof};
         if matches!(error.kind(), ConnectionReset | TimedOut | UnexpectedEof) {
             // A port probe connects and sends nothing.
-            return debug!(%address, "a connection ends before TLS is agreed on: {error}");
+            return debug!(%address, "connection closed during the TLS handshake: {error}");
         }
-        info!(%address, "a client is not let in: {error}");
+        info!(%address, "rejected client connection: {error}");
         self.connections.borrow_mut().refused();
     }
 
@@ -336,7 +332,7 @@ impl Clients {
         self.look(Connections::close_silent);
     }
 
-    /// The socket has room again.
+    /// Called when the socket is writable again.
     fn resume(&self, id: ConnectionId) {
         self.say_more(id);
         self.look(|connections, view| connections.resume(view, id));
@@ -346,13 +342,13 @@ impl Clients {
         self.connections.borrow().is_listening_to(id)
     }
 
-    /// The client is gone without a word.
+    /// Called when the client disconnects unexpectedly.
     fn lost(&self, id: ConnectionId) {
         self.connections.borrow_mut().lost(id);
         self.carry_out();
     }
 
-    /// Nothing more is said or heard.
+    /// Removes all state of a finished connection.
     fn forget(&self, id: ConnectionId) {
         self.count_relayed_of(id);
         self.connections.borrow_mut().remove(id);
@@ -362,7 +358,7 @@ impl Clients {
         self.carry_out();
     }
 
-    /// Its socket is closed: there is room for another of that address.
+    /// Releases the per-address connection slot of a closed socket.
     fn left(&self, address: SocketAddr) {
         self.connections.borrow_mut().left(address);
     }
@@ -371,25 +367,24 @@ impl Clients {
         read(&mut self.scratch.borrow_mut())
     }
 
-    /// The server is about to end: nobody new is let in, and what is answered may still leave, for a short while.
+    /// Begins a graceful shutdown: rejects new connections, and allows a short time to flush pending replies.
     pub(crate) fn stop(&self) {
         self.stopping.send_replace(true);
         self.connections.borrow_mut().drain();
         self.carry_out();
     }
 
-    /// Whether every connection of a client has ended.
+    /// Whether all client connections are closed and flushed.
     pub(crate) fn is_drained(&self) -> bool {
         self.connections.borrow().is_empty() && self.unsent.get() == 0
     }
 }
 
-/// What no client can guess.
 fn secret() -> [u8; 16] {
     (u128::from(unforeseen()) << 64 | u128::from(unforeseen())).to_be_bytes()
 }
 
-/// Words that are answered.
+/// Resolves the whitelist to the set of enabled four-letter words.
 fn allowed(names: &[String], read_only_mode: bool) -> HashSet<FourLetterWord> {
     let every = names.iter().any(|name| name.trim() == "*");
     let mut words: HashSet<FourLetterWord> = names.iter().filter_map(|name| FourLetterWord::from_name(name.trim())).collect();
@@ -398,7 +393,7 @@ fn allowed(names: &[String], read_only_mode: bool) -> HashSet<FourLetterWord> {
     }
     // zkServer.sh depends on it (FourLetterCommands.isEnabled).
     words.insert(FourLetterWord::Srvr);
-    // Clients that put up with reading only ask whether they have to.
+    // Read-only clients probe the server's mode with `isro`.
     if read_only_mode {
         words.insert(FourLetterWord::Isro);
     }

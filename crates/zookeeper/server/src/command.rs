@@ -1,4 +1,4 @@
-//! `quorate zookeeper`: one server, configured as ZooKeeper is.
+//! `quorate zookeeper`: runs one server from ZooKeeper's configuration files.
 
 mod arguments;
 mod auth;
@@ -37,7 +37,7 @@ pub use compatibility::key_table;
 pub use container::EntrypointFiles;
 pub use dry_run::dry_run;
 
-/// What `--help` says.
+/// The `--help` text.
 pub fn help() -> String {
     arguments::help()
 }
@@ -47,17 +47,17 @@ pub fn run(arguments: &[String]) -> ExitCode {
     answer(arguments::read(arguments))
 }
 
-/// The same, called as zkServer.sh is.
+/// Like [`run`], but with the command line of zkServer.sh.
 pub fn run_script(program: &str, arguments: &[String]) -> ExitCode {
     answer(arguments::read_script(Path::new(program), arguments, variable))
 }
 
-/// What a container's variables say in the place of files, if this is an image like ZooKeeper's own.
+/// The files described by the `ZOO_*` variables, if the environment is that of the official ZooKeeper image.
 pub fn container_files() -> Option<EntrypointFiles> {
     EntrypointFiles::of(&variable)
 }
 
-/// What is said by a file; or by a container's variables, where it is missing.
+/// Loads the configuration from `path`, or from the container's variables if the file is missing.
 fn given(path: &Path) -> Result<ConfiguredValues, ConfigError> {
     let flags = flags::read(path.parent(), &variable)?;
     match container_files().filter(|_| !path.exists()) {
@@ -77,7 +77,7 @@ fn answer(asked: Result<CommandLine, ConfigError>) -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Ok(CommandLine::File(path)) => {
-            // Who only asks how it is does not know who it is.
+            // Write `myid` only on start: a `status` invocation does not know the server's id.
             let id = container_files().filter(|_| !path.exists()).map_or(Ok(()), |files| files.write_id());
             id.map_err(ConfigError::Rule).and_then(|()| given(&path)).and_then(start)
         }
@@ -108,11 +108,11 @@ fn start(mut given: ConfiguredValues) -> Result<ExitCode, ConfigError> {
     Ok(serve(config))
 }
 
-/// How the log is to be written: as ZooKeeper's, unless something else is said.
+/// The logging settings. The format defaults to ZooKeeper's.
 fn log(given: &ConfiguredValues, config: &Config) -> Result<logging::Settings, ConfigError> {
     let one_of = |key: &'static str, words: &[&str]| match given.text(key).to_lowercase() {
         word if words.contains(&word.as_str()) => Ok(word),
-        _ => Err(given.wrong(key, &format!("should be {}", words.join(" or ")))),
+        _ => Err(given.wrong(key, &format!("must be {}", words.join(" or ")))),
     };
     let form = match one_of("quorate.log.format", &["zookeeper", "json"])?.as_str() {
         "json" => logging::LogFormat::Json,
@@ -156,7 +156,7 @@ fn serve(config: Config) -> ExitCode {
             if is_lasting { exit_code::for_good(code) } else { ExitCode::from(code) }
         }
         Ok(Err(FatalError::Moved)) => {
-            tracing::info!("starts again: the list of servers gives this one other addresses");
+            tracing::info!("restarting: a reconfig changed this server's addresses");
             start_again()
         }
         Ok(Err(error)) => {
@@ -183,10 +183,10 @@ async fn run_until_signal(config: Config) -> Result<Result<(), FatalError>, Star
     }
 }
 
-/// This process goes on as a new one, which reads zoo.cfg again.
+/// Re-executes the process, which reloads zoo.cfg.
 fn start_again() -> ExitCode {
     let error = this_program().map_or_else(|error| error, |mut program| program.exec());
-    tracing::error!("cannot start again: {error}");
+    tracing::error!("failed to restart: {error}");
     ExitCode::FAILURE
 }
 

@@ -1,4 +1,4 @@
-//! The settings that a server is started with.
+//! Server configuration.
 
 use crate::net::encryption::{ClientTls, PeerTls};
 use crate::peer_auth::PeerLogins;
@@ -12,147 +12,147 @@ use std::time::Duration;
 use zookeeper_member::LoginSettings;
 use zookeeper_wire::config::{Ensemble, Server};
 
-/// One server's settings, already validated. They are those of a zoo.cfg, whose keys are named with each.
+/// The validated settings of one server. Each field's doc names its zoo.cfg key.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Which server of the ensemble this one is: the number in the file `myid` of the data folder. Of no meaning without an ensemble.
+    /// The server id, from `myid` in the data directory. Irrelevant in standalone mode.
     pub id: u64,
     /// `dataDir`: snapshots, epochs and `myid`.
     pub data_dir: PathBuf,
-    /// `dataLogDir`: transaction logs. The same folder if the file names no other.
+    /// `dataLogDir`: transaction logs. Defaults to `dataDir`.
     pub data_log_dir: PathBuf,
-    /// `server.N`, `group.G` and `weight.N`: everybody, this server among them. Without servers: it stands alone.
+    /// `server.N`, `group.G` and `weight.N`: all members, including this server. Empty in standalone mode.
     pub ensemble: Ensemble,
     /// The addresses to listen on, in place of this server's line in `ensemble`. They may be wildcards, and the server may not be a member.
     pub local_server: Option<Server>,
-    /// `reconfigEnabled`: clients may change that list. `None`: it stays until this server is started with another one.
+    /// `reconfigEnabled`: clients may change the membership. With `None`, changing it requires a restart.
     pub reconfig: Option<ReconfigSettings>,
-    /// `quorumListenOnAllIPs`: listen for other servers on every address of this machine and not only on the one in `server.N`.
+    /// `quorumListenOnAllIPs`: listen for peers on all local addresses instead of only the one in `server.N`.
     pub quorum_listen_on_all_ips: bool,
-    /// `observerMasterPort`: where followers serve observers, and where observers look for them. `None`: observers go to the leader.
+    /// `observerMasterPort`: the port on which followers serve observers. With `None`, observers connect to the leader.
     pub observer_master_port: Option<u16>,
-    /// `observer.reconnectDelayMs`: an observer waits for a random time below this before it connects …
+    /// `observer.reconnectDelayMs`: maximum random delay before an observer connects.
     pub observer_reconnect_delay: Duration,
-    /// `observer.election.DelayMs`: … and below this before it looks for a leader again.
+    /// `observer.election.DelayMs`: maximum random delay before an observer looks for a new leader.
     pub observer_election_delay: Duration,
-    /// `clientPort` and `clientPortAddress`, or the client's part of `server.N`. `None`: no clients.
+    /// `clientPort` and `clientPortAddress`, or the client part of `server.N`. `None` disables the port.
     pub client_address: Option<SocketAddr>,
-    /// `secureClientPort` and `secureClientPortAddress`: where clients connect with TLS.
+    /// `secureClientPort` and `secureClientPortAddress`: the TLS client address.
     pub secure_client_address: Option<SocketAddr>,
-    /// How they do. There for as long as there is a port for them.
+    /// Client TLS settings. Set whenever a client port accepts TLS.
     pub client_tls: Option<ClientTls>,
-    /// How servers connect with TLS. `None`: they do not.
+    /// Peer TLS settings. `None` disables TLS between servers.
     pub peer_tls: Option<PeerTls>,
     /// `clientPortListenBacklog`.
     pub client_backlog: u32,
-    /// `tickTime`: the unit of all limits.
+    /// `tickTime`: the base unit of timeouts.
     pub tick: Duration,
-    /// `initLimit`: so many ticks a learner may take to connect and synchronize.
+    /// `initLimit`: timeout, in ticks, for a learner to connect and synchronize.
     pub init_limit: u32,
-    /// `syncLimit`: so many ticks a learner may lag behind, or a leader be silent.
+    /// `syncLimit`: maximum time, in ticks, that a learner may lag or a leader may be unresponsive.
     pub sync_limit: u32,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
     /// `maxSessionTimeout`; twenty ticks unless set.
     pub max_session_timeout: Duration,
-    /// `maxClientCnxns`: connections of one address; 0: any number.
+    /// `maxClientCnxns`: maximum connections per IP address. 0 means unlimited.
     pub max_client_connections: u32,
-    /// `maxCnxns`: connections in all; 0: as many as this process may open files.
+    /// `maxCnxns`: maximum total connections. With 0, only the file descriptor limit applies.
     pub max_connections: u32,
-    /// `threads`: how many threads serve clients. With more than one, the protocol has its own as well.
+    /// `threads`: number of client threads. Above 1, the protocol also gets a dedicated thread.
     pub threads: NonZeroUsize,
-    /// `globalOutstandingLimit`: so many requests of clients may wait for an answer.
+    /// `globalOutstandingLimit`: maximum number of client requests in flight.
     pub outstanding_max: usize,
     /// `leaderServes`: whether a leader serves clients.
     pub leader_serves: bool,
-    /// `readonlymode.enabled`: whether a server that finds no quorum serves clients that put up with reading only.
+    /// `readonlymode.enabled`: whether a server without a quorum serves read-only clients.
     pub read_only_mode: bool,
-    /// `4lw.commands.whitelist`; `*` is every word that there is.
+    /// `4lw.commands.whitelist`; `*` enables all commands.
     pub words: Vec<String>,
-    /// Where the admin server listens (`admin.serverAddress`, `admin.serverPort`). `None`: nowhere (`admin.enableServer=false`).
+    /// `admin.serverAddress` and `admin.serverPort`. `None` disables the admin server (`admin.enableServer=false`).
     pub admin_address: Option<SocketAddr>,
     /// `admin.commandURL`.
     pub admin_path: String,
-    /// `admin.snapshot.enabled`: operators may take snapshots away over HTTP.
+    /// `admin.snapshot.enabled`: operators may download snapshots over HTTP.
     pub admin_snapshot: bool,
     /// `admin.restore.enabled`: operators may replace the ensemble's data over HTTP.
     pub admin_restore: bool,
-    /// `quorate.admin.restore.maxBytes`: a longer upload is refused.
+    /// `quorate.admin.restore.maxBytes`: maximum size of an uploaded snapshot.
     pub admin_restore_bytes_max: u64,
-    /// `admin.rateLimiterIntervalInMS`: each of the two at most once in this time.
+    /// `admin.rateLimiterIntervalInMS`: minimum interval between two snapshots, and between two restores.
     pub admin_interval: Duration,
-    /// Where metrics are served in Prometheus' form (`metricsProvider.httpHost`, `metricsProvider.httpPort`). `None`: nowhere.
+    /// `metricsProvider.httpHost` and `metricsProvider.httpPort`. `None` disables the Prometheus endpoint.
     pub metrics_address: Option<SocketAddr>,
-    /// `enforceQuota`: whether hard limits refuse writes.
+    /// `enforceQuota`: whether writes that exceed a hard quota are rejected.
     pub enforce_quota: bool,
-    /// `extendedTypesEnabled`: whether nodes may have a time to live.
+    /// `extendedTypesEnabled`: whether TTL nodes are allowed.
     pub extended_types: bool,
-    /// `localSessionsEnabled`: a new session is known only to the server that its client came to.
+    /// `localSessionsEnabled`: a new session exists only on the server that the client connected to.
     pub local_sessions: bool,
-    /// `localSessionsUpgradingEnabled`: such a session may create ephemeral nodes, and is then known to the whole ensemble.
+    /// `localSessionsUpgradingEnabled`: a local session may create ephemeral nodes, which upgrades it to a global session.
     pub upgrade_local_sessions: bool,
-    /// `DigestAuthenticationProvider.superDigest`: who may do everything, as `user:hash`.
+    /// `DigestAuthenticationProvider.superDigest`: the superuser's credentials, as `user:hash`.
     pub super_digest: Option<String>,
-    /// How clients log in by SASL, and whether they have to show who they are.
+    /// Client SASL settings, and whether authentication is required.
     pub logins: LoginSettings,
-    /// How they do with Kerberos. `None`: with passwords, if at all.
+    /// Client Kerberos settings. With `None`, SASL uses passwords if it is enabled.
     pub client_kerberos: Option<ClientKerberosSettings>,
-    /// How this server and others log in to each other. `None`: they do not (`quorum.auth.enableSasl=false`).
+    /// Peer authentication settings. `None` disables it (`quorum.auth.enableSasl=false`).
     pub peer_logins: Option<Arc<PeerLogins>>,
-    /// `authProvider.N` names the provider for `sasl`: access lists may name who has logged in.
+    /// Whether ACLs may use the `sasl` scheme, as enabled by `authProvider.N`.
     pub sasl_in_lists: bool,
-    /// Access lists may name a client by the subject of its certificate.
+    /// Whether ACLs may use the `x509` scheme, which matches the certificate subject.
     pub x509_in_lists: bool,
     /// `X509AuthenticationProvider.superUser`: a client whose certificate has this subject has all permissions.
     pub x509_super: Option<String>,
-    /// `letAnySaslUserDoX`: what access lists allow this one, everybody may do who has logged in.
+    /// `letAnySaslUserDoX`: an ACL entry for this name applies to every SASL-authenticated user.
     pub sasl_anyone: Option<String>,
-    /// `skipACL`: whether access lists are not looked at.
+    /// `skipACL`: disables ACL checks.
     pub skip_acl: bool,
-    /// `znode.container.checkIntervalMs`: how often empty containers and nodes whose time is over are looked for …
+    /// `znode.container.checkIntervalMs`: interval between scans for empty containers and expired TTL nodes.
     pub container_check_interval: Duration,
-    /// `znode.container.maxPerMinute`: … of which so many are deleted at most.
+    /// `znode.container.maxPerMinute`: maximum number of container and TTL nodes deleted per minute.
     pub containers_per_minute: u32,
-    /// `znode.container.maxNeverUsedIntervalMs`: a container that never had a child goes after this long. Zero: never.
+    /// `znode.container.maxNeverUsedIntervalMs`: age at which a container that never had a child is deleted. Zero means never.
     pub container_never_used: Duration,
-    /// `jute.maxbuffer`: the most bytes of one request, and of what it holds.
+    /// `jute.maxbuffer`: maximum size of a request or any of its fields, in bytes.
     pub jute_max: usize,
-    /// `jute.maxbuffer.extrasize`: by so much a transaction may be longer.
+    /// `jute.maxbuffer.extrasize`: additional bytes allowed for a transaction.
     pub jute_extra: usize,
-    /// `digest.enabled`: whether this server, when it leads, says with each transaction what the tree comes to.
+    /// `digest.enabled`: whether this server, as leader, attaches the tree digest to each transaction.
     pub digest: bool,
-    /// `closeSessionTxn.enabled`: whether the end of a session names its ephemeral nodes. All servers have to say the same.
+    /// `closeSessionTxn.enabled`: whether a close-session transaction lists the ephemeral nodes. Must match on all servers.
     pub close_session_txn: bool,
-    /// `snapCount`: a snapshot is taken after about so many transactions …
+    /// `snapCount`: approximate number of transactions that triggers a snapshot.
     pub snap_count: u64,
-    /// `snapSizeLimitInKb`: … or after about so many bytes of them.
+    /// `snapSizeLimitInKb`: approximate transaction volume, in bytes, that triggers a snapshot.
     pub snap_bytes: u64,
-    /// `preAllocSize`: the log's files grow by so many bytes.
+    /// `preAllocSize`: preallocation increment for transaction log files, in bytes.
     pub prealloc_bytes: u64,
-    /// `db.autocreate`: an empty folder may be a new server's. Otherwise a file `initialize` in it has to say so.
+    /// `db.autocreate`: initialize an empty data directory automatically. Otherwise it must contain an `initialize` file.
     pub autocreate: bool,
-    /// `snapshot.trust.empty`: a log without any snapshot is taken for a server's whole history.
+    /// `snapshot.trust.empty`: treat a transaction log without any snapshot as the complete history.
     pub trust_empty_snapshot: bool,
-    /// `autopurge.purgeInterval`; `None`: old files stay for ever.
+    /// `autopurge.purgeInterval`. `None` disables purging.
     pub purge_interval: Option<Duration>,
     /// `autopurge.snapRetainCount`.
     pub snapshots_kept: usize,
-    /// `electionPortBindRetry`: so often it is tried to take the ports for other servers, once a second; 0: for ever.
+    /// `electionPortBindRetry`: number of attempts to bind the peer ports, one second apart. 0 means unlimited.
     pub port_attempts: u32,
-    /// `cnxTimeout`: how long a connection to another server's election port may take.
+    /// `cnxTimeout`: timeout for connecting to a peer's election port.
     pub election_connect_timeout: Duration,
-    /// `fastleader.minNotificationInterval`: the first wait for votes before they are asked for again; doubled each time …
+    /// `fastleader.minNotificationInterval`: initial wait for votes before notifications are resent. Doubles on each retry.
     pub notification_interval_min: Duration,
-    /// `fastleader.maxNotificationInterval`: … up to this.
+    /// `fastleader.maxNotificationInterval`: upper bound of the notification backoff.
     pub notification_interval_max: Duration,
-    /// The file that was read, for those who ask this server for its configuration; `None` if there was none.
+    /// The configuration file, if any, for commands that report the configuration.
     pub file: Option<PathBuf>,
     /// Replaces the real disk in tests.
     pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
 
 impl Config {
-    /// ZooKeeper's defaults for a server that stands alone.
+    /// ZooKeeper's defaults for a standalone server.
     pub fn new(data_dir: impl Into<PathBuf>) -> Config {
         let data_dir = data_dir.into();
         let tick = Duration::from_secs(3);
@@ -233,12 +233,12 @@ impl Config {
         Config { client_address: Some((Ipv4Addr::LOCALHOST, 0).into()), ..Config::new(data_dir) }
     }
 
-    /// The line with the addresses that this server listens on.
+    /// The `server.N` entry with this server's listen addresses.
     pub fn own_server(&self) -> Option<&Server> {
         self.local_server.as_ref().or_else(|| self.ensemble.servers.get(&self.me()))
     }
 
-    /// Whether this server stands alone.
+    /// Whether this server runs without an ensemble.
     pub fn is_standalone(&self) -> bool {
         self.ensemble.servers.is_empty()
     }
@@ -248,7 +248,7 @@ impl Config {
         NodeId(self.id)
     }
 
-    /// Who votes, who does not, and what votes weigh. Who stands alone agrees with himself.
+    /// The voters, observers and vote weights. A standalone server is the only voter.
     pub(crate) fn configuration(&self) -> Configuration {
         if self.is_standalone() { Configuration::of([self.me()]) } else { self.ensemble.configuration() }
     }
@@ -258,12 +258,12 @@ impl Config {
         zookeeper_wire::jute::length_limit(self.jute_max, self.jute_extra)
     }
 
-    /// How long a learner may take to connect and synchronize.
+    /// Timeout for a learner to connect and synchronize.
     pub(crate) fn init_timeout(&self) -> Duration {
         self.tick * self.init_limit
     }
 
-    /// How long a leader or a learner may be silent.
+    /// Timeout for an unresponsive leader or learner.
     pub(crate) fn sync_timeout(&self) -> Duration {
         self.tick * self.sync_limit
     }
@@ -272,7 +272,7 @@ impl Config {
 /// Kerberos settings for client logins, and the rules that map principals to user names.
 #[derive(Clone, Debug)]
 pub struct ClientKerberosSettings {
-    /// The section `Server` of jaas.conf.
+    /// From the `Server` section of jaas.conf.
     pub acceptor: Acceptor,
     /// `security.auth_to_local`.
     pub rules: NameRules,
@@ -285,12 +285,12 @@ pub struct ClientKerberosSettings {
 /// Settings for dynamic reconfiguration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReconfigSettings {
-    /// zoo.cfg, which this server rewrites when the list changes. `None`: only the data directory stores the list.
+    /// zoo.cfg, which is rewritten when the membership changes. With `None`, only the data directory stores the membership.
     pub file: Option<PathBuf>,
-    /// The version of the list that zoo.cfg has or names.
+    /// The membership version in zoo.cfg or its dynamic configuration file.
     pub file_version: u64,
-    /// A list that may not be committed, from `zoo.cfg.dynamic.next` or the data directory.
+    /// A possibly uncommitted membership, from `zoo.cfg.dynamic.next` or the data directory.
     pub pending: Option<Ensemble>,
-    /// A new list has to have so many voters: with `standaloneEnabled` two, since a server alone has no other to join it.
+    /// Minimum number of voters in a new membership. Two with `standaloneEnabled`, because a standalone server cannot be joined.
     pub voters_min: usize,
 }

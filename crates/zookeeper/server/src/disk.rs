@@ -1,13 +1,13 @@
-//! The threads that touch the disk.
+//! The disk I/O threads.
 //!
 //! ```text
-//!   member ── Persist, Cut ──────────────▶ log thread  ── Persisted ──▶ member
-//!          ── Fetch, snapshot, note ─────▶ data thread ── Fetched … ──▶
+//!   member ── Persist, Roll ─────────────▶ log thread  ── Persisted ──▶ member
+//!          ── Fetch, Save, Journal ──────▶ data thread ── Fetched … ──▶
 //!          ── Merge, Replace ──▶ data thread ── Install ──▶ log thread ── Installed ──▶
 //! ```
 //!
-//! The log thread does nothing but what must be synced soon; everything that may take long is the data thread's. Snapshots of
-//! other servers are written and read by threads of their own, as slow as the network.
+//! The log thread handles only latency-critical writes; slow work runs on the data thread. Snapshot transfers run at network
+//! speed, so they use separate threads.
 
 pub(crate) mod data;
 mod event;

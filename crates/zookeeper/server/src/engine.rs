@@ -2,17 +2,15 @@
 
 pub(crate) mod codec;
 
-/// The protocol.
 pub(crate) type Protocol = zab::Zab;
-/// The state machine.
 pub(crate) type Tree = znodes::Tree;
 /// Converts between the state machine's transactions and the log's bytes.
 pub(crate) type Codec = codec::ZooKeeperCodec;
-/// The protocol's half of a member.
+/// The protocol half of a member.
 pub(crate) type ProtocolRunner = replica::ProtocolRunner<Protocol>;
 /// An action that the protocol requests.
 pub(crate) type ProtocolEffect = replica::ProtocolEffect<zab::Message, zab::Decision>;
-/// The state machine's half of a member.
+/// The state machine half of a member.
 pub(crate) type Replica = replica::Replica<Tree, Codec>;
 /// An input to the replica.
 pub(crate) type Event = replica::Event<Tree, znodes::ClientWriteRequest, znodes::Query>;

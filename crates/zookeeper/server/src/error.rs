@@ -4,41 +4,41 @@ use std::net::SocketAddr;
 use storage::Fault;
 use zookeeper_storage::{LogError, OpenError, SnapshotError};
 
-/// Why a server does not start.
+/// An error that prevents a server from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// `server.N` names others, but not this server.
-    #[error("myid is {id}, and no line server.{id} says where that is")]
+    /// The ensemble does not include this server.
+    #[error("myid is {id}, but server.{id} is not configured")]
     NotAServer {
         /// This server's id.
         id: u64,
     },
-    /// A name stands for no address.
-    #[error("{name} cannot be looked up: {source}")]
+    /// A host name could not be resolved.
+    #[error("failed to resolve {name}: {source}")]
     Unknown {
-        /// The name, with its port.
+        /// The host and port.
         name: String,
-        /// Why.
+        /// The resolver's error.
         source: std::io::Error,
     },
-    /// The address is taken, or not this machine's.
+    /// The address is in use or is not local.
     #[error("cannot listen on {address}: {source}")]
     Listen {
-        /// The address.
+        /// The listen address.
         address: SocketAddr,
-        /// Why.
+        /// The socket error.
         source: std::io::Error,
     },
-    /// The data folder cannot be used, or what it holds cannot be understood.
+    /// The data directory is unusable or corrupt.
     #[error("{0}")]
     Data(String),
-    /// Another process uses the data folder.
+    /// Another process has locked the data directory.
     #[error("{0}")]
     InUse(String),
-    /// The disk failed.
+    /// A disk I/O error.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// The operating system gave no thread or no runtime.
+    /// A thread or runtime could not be created.
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
     /// The server's thread panicked. The panic message is on stderr.
@@ -47,12 +47,12 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Whether every restart would fail in the same way until the operator changes the settings or the data folder.
+    /// Whether every restart would fail in the same way until the operator changes the settings or the data directory.
     pub fn is_lasting(&self) -> bool {
         match self {
             StartError::NotAServer { .. } | StartError::Data(_) => true,
             StartError::Fault(fault) => fault.is_lasting(),
-            // What a taken port is waiting for may come, and an address that this machine does not have yet.
+            // A port in use may be released, and a missing local address may be assigned later.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
             StartError::Unknown { .. } | StartError::InUse(_) | StartError::Thread(_) | StartError::Panicked => false,
         }
@@ -71,22 +71,22 @@ impl From<OpenError> for StartError {
     }
 }
 
-/// Why a server stopped by itself.
+/// An error that stopped a running server.
 #[derive(Debug, thiserror::Error)]
 pub enum FatalError {
-    /// The disk failed: nothing that follows could be trusted.
+    /// A disk I/O error, after which the state on disk cannot be trusted.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// The disk or the log holds what this version does not understand.
+    /// This version cannot decode the data on disk or in the log.
     #[error("{0}")]
     Data(String),
     /// This server's settings do not match the ensemble's data.
     #[error("{0}")]
     Setting(String),
-    /// The list of servers gives this one other addresses. Started again, it has them.
-    #[error("the list of servers gives this one other addresses")]
+    /// A reconfig changed this server's addresses, which requires a restart.
+    #[error("a reconfig changed this server's addresses: restart it")]
     Moved,
-    /// A thread of this server panicked; what it said is on stderr.
-    #[error("a thread of this server panicked")]
+    /// A server thread panicked. The panic message is on stderr.
+    #[error("a server thread panicked")]
     Panicked,
 }

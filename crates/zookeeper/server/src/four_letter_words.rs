@@ -1,6 +1,6 @@
-//! Four-letter words: commands with which any connecting client can ask a server about its state.
+//! Four-letter words: unauthenticated text commands that report the server's state.
 //!
-//! The texts are ZooKeeper's, letter by letter as far as scripts and monitors look at them (Java: `org.apache.zookeeper.server.command`).
+//! The output matches ZooKeeper's exactly wherever scripts and monitors parse it (Java: `org.apache.zookeeper.server.command`).
 
 mod date;
 mod list_cursor;
@@ -19,10 +19,9 @@ use crate::clients::{Clients, PagedResponse};
 use tracing::debug;
 use zookeeper_wire::words::FourLetterWord;
 
-/// What a server says that serves nobody.
 pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
-/// The answer to a word, or its beginning; `mask` came with `stmk`.
+/// Returns the response to `word`, or its first page and the remainder. `mask` is the argument of `stmk`.
 pub(crate) fn say(clients: &Clients, word: FourLetterWord, mask: i64) -> (String, Option<Box<dyn PagedResponse>>) {
     let serves = clients.serves_clients() || clients.is_read_only();
     match word {
@@ -39,7 +38,7 @@ fn text(clients: &Clients, word: FourLetterWord, mask: i64) -> String {
     if !clients.is_allowed(word) {
         return format!("{} is not executed because it is not in the whitelist.\n", word.name());
     }
-    debug!(word = word.name(), "a word is answered");
+    debug!(word = word.name(), "processing four-letter word");
     match word {
         FourLetterWord::Ruok => return "imok".to_owned(),
         FourLetterWord::GetTraceMask => return clients.trace_mask().to_string(),
@@ -60,7 +59,7 @@ fn text(clients: &Clients, word: FourLetterWord, mask: i64) -> String {
         _ => {}
     }
     if !clients.serves_clients() && !clients.is_read_only() {
-        // Java ends the line behind each of them but this.
+        // Java omits the trailing newline only for `hash`.
         return if word == FourLetterWord::Hash { NOT_SERVING.to_owned() } else { format!("{NOT_SERVING}\n") };
     }
     match word {
@@ -89,7 +88,7 @@ fn text(clients: &Clients, word: FourLetterWord, mask: i64) -> String {
         | FourLetterWord::Dump
         | FourLetterWord::Wchc
         | FourLetterWord::Wchp => {
-            unreachable!("answered above")
+            unreachable!("handled earlier")
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Records a server's decisions for its status page, and in its journal, where the operator can read them later.
+//! Records the server's decisions for the status page and in the on-disk journal.
 
 use crate::config::Config;
 use crate::disk::SnapshotAndFetchCommand;
@@ -9,10 +9,10 @@ use runtime::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
-/// How many decisions are kept in memory; the journal on the disk has more.
+/// Maximum number of decisions kept in memory. The journal retains more.
 const DECISIONS_KEPT: usize = 64;
 
-/// Writes decisions to the journal and the status. Clones write to the same.
+/// Writes decisions to the journal and the status. Clones share both.
 #[derive(Clone)]
 pub(crate) struct DecisionLog {
     server: u64,
@@ -22,13 +22,13 @@ pub(crate) struct DecisionLog {
 }
 
 impl DecisionLog {
-    /// Writes what each file of the journal begins with: of whom it tells.
+    /// Writes the header that identifies this server at the start of each journal file.
     pub(crate) fn begin(config: &Config, status: Arc<SharedStatus>, data: Sender<SnapshotAndFetchCommand>) -> DecisionLog {
         let log = DecisionLog { server: config.me().0, notes: Arc::new(BacklogAndRepeatLimiter::new()), status, data };
         let servers: Vec<String> = config.ensemble.servers.keys().map(|id| id.0.to_string()).collect();
-        let among = if servers.is_empty() { "alone".to_owned() } else { format!("among the servers {}", servers.join(", ")) };
+        let among = if servers.is_empty() { "alone".to_owned() } else { format!("in an ensemble of servers {}", servers.join(", ")) };
         let silence = millis(config.tick * config.sync_limit);
-        let text = format!("began {among}, with a limit of {silence} ms for silence");
+        let text = format!("started {among}, with a sync timeout of {silence} ms");
         let wall = wall().0;
         let event = Event::Started { cluster: None, timeout_ms: silence };
         let note = log.notes.heading(wall, || log.encode(&event, &text));
@@ -36,14 +36,14 @@ impl DecisionLog {
         log
     }
 
-    /// Records something that happens rarely.
+    /// Records an infrequent event.
     pub(crate) fn record(&self, event: Event, text: String) {
         let wall = wall().0;
         let note = self.notes.note(wall, || self.encode(&event, &text));
         self.put(StatusEvent { wall_ms: millis(wall), text, event }, note);
     }
 
-    /// Records something that may happen over and over.
+    /// Records an event that may repeat, with rate limiting.
     pub(crate) fn record_throttled(&self, event: Event, text: &str) {
         if let Some(text) = self.notes.worth(&event, text) {
             self.record(event, text);
@@ -62,7 +62,7 @@ impl DecisionLog {
         }
         decisions.push_back(event);
         if let Some(note) = note {
-            // A disk thread that is gone has said why, or is about to.
+            // If the data thread has exited, it reports the error itself.
             let _ = self.data.send(SnapshotAndFetchCommand::Note(note));
         }
     }

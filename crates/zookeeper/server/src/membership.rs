@@ -1,5 +1,5 @@
-//! The server lists that this server uses: the one it was started with, and its earlier ones for as long as they count (see `zab`'s
-//! `lists`). They are stored beside the data, separated by empty lines.
+//! The memberships that this server uses: the current one, and previous ones that still count toward quorums (see the `zab`
+//! crate). They are stored in the data directory, separated by blank lines.
 
 use crate::error::StartError;
 use bytes::Bytes;
@@ -10,39 +10,39 @@ use tracing::{info, warn};
 use zookeeper_storage::{keep_servers, read_servers, servers_file};
 use zookeeper_wire::config::{Ensemble, Server};
 
-/// Before each earlier list that goes with a notification.
+/// Precedes each previous membership in a notification.
 const EARLIER: &str = "\n#earlier";
-/// Behind the present list that goes with a notification: see `peer_infos`.
+/// Follows the current membership in a notification to identify the sender as Quorate (see `peer_infos`).
 const QUORATE: &str = "\n#quorate";
-/// There are few lists at a time. More than this come from nobody sane.
+/// Maximum number of memberships accepted from peers. A healthy ensemble has only a few.
 const HEARD_MAX: usize = 16;
 
-/// The present list and the earlier ones, the latest first.
+/// The current membership and the previous ones, newest first.
 #[derive(Debug)]
 pub(crate) struct ServerLists {
     disk: Disk,
     present: Ensemble,
     earlier: Vec<Ensemble>,
-    /// What others go by, where it differs: a server without any history takes it over.
+    /// Differing memberships reported by peers. A server without history adopts them.
     heard: Vec<Ensemble>,
-    /// The present list of each other server, by its latest word.
+    /// The current membership that each peer last reported.
     theirs: SmallMap<NodeId, Ensemble>,
 }
 
 impl ServerLists {
-    /// What was kept, and now the present list in front of it. Who has no history owes nothing to earlier lists.
+    /// Loads the stored memberships and prepends `current`. A server without history is not bound by previous memberships.
     ///
-    /// If the log changes the list, it says which ones count: see `reconfig`.
+    /// With reconfig enabled, the log determines which ones apply (see `reconfig`).
     pub(crate) fn open(disk: Disk, present: Ensemble, has_history: bool, by_log: bool) -> Result<ServerLists, StartError> {
         let kept = read(&disk)?;
         let configuration = present.configuration();
         let mut earlier: Vec<Ensemble> = Vec::new();
-        // A server that stood alone has gone its own way since.
+        // A standalone server has diverged from any previous ensemble.
         let owes = has_history && !present.servers.is_empty();
         if let Some(later) = kept.first().filter(|later| by_log && owes && later.version > present.version) {
-            // By the old list, servers could elect a leader that lacks what the new ones have committed.
+            // Under the old membership, servers could elect a leader that lacks transactions committed under the new one.
             return Err(StartError::Data(format!(
-                "{} has a later membership (version {:x}) than the one that this server was started with: start it again",
+                "{} has a newer membership (version {:x}) than this server was started with: restart the server",
                 servers_file(&disk),
                 later.version
             )));
@@ -57,8 +57,8 @@ impl ServerLists {
         }
         if by_log && !earlier.is_empty() {
             return Err(StartError::Data(format!(
-                "the list of servers was changed, and servers may still go by the earlier one ({}): start with reconfigEnabled=false until \
-                 the log says that only the present list counts",
+                "the membership was changed, and some servers may still use the previous one ({}): run with \
+                 reconfigEnabled=false until the server logs \"membership change complete\"",
                 names(&earlier[0].configuration())
             )));
         }
@@ -70,15 +70,15 @@ impl ServerLists {
             warn!(
                 earlier = names(&earlier.configuration()),
                 present = names(&configuration),
-                "the list of servers has changed: until a majority of the earlier one has the present one, its votes count, too. If those \
-                 servers are gone for good, remove {} and start again",
+                "membership changed: the previous membership also counts toward quorums until a majority of it has adopted \
+                 the new one. If those servers are permanently lost, remove {} and restart",
                 servers_file(&lists.disk)
             );
         }
         Ok(lists)
     }
 
-    /// Nothing but the present list, and no file.
+    /// A single membership without a backing file.
     #[cfg(test)]
     pub(crate) fn only(present: &Ensemble) -> ServerLists {
         ServerLists {
@@ -90,7 +90,7 @@ impl ServerLists {
         }
     }
 
-    /// The log has changed the list, or may. A later start without `reconfigEnabled` finds here what counted.
+    /// Stores the active and pending memberships from the log, so that a later start without `reconfigEnabled` knows them.
     pub(crate) fn follow_log(&mut self, present: Ensemble, pending: Vec<Ensemble>) -> Result<(), StartError> {
         self.present = present;
         self.earlier = pending;
@@ -100,8 +100,8 @@ impl ServerLists {
         Ok(())
     }
 
-    /// Where servers are found: by the present list, or else by the latest earlier one that has them, or else by what others go by: one of
-    /// those may lead (see `zab`'s `lists`).
+    /// All known servers. Addresses come from the current membership, then from the newest previous one, then from those reported
+    /// by peers, because any of these servers may be the leader.
     pub(crate) fn servers(&self) -> impl Iterator<Item = (NodeId, Server)> {
         let mut merged = Ensemble::default();
         for (&id, server) in self.known().flat_map(|list| &list.servers) {
@@ -110,7 +110,8 @@ impl ServerLists {
         self.resolve_wildcards(merged).servers.into_iter()
     }
 
-    /// Replaces the wildcard hosts in `list` with hosts from the known lists. A server learns its own host from its peers' lists.
+    /// Replaces the wildcard hosts in `membership` with hosts from the known memberships. A server learns its own host from its
+    /// peers.
     pub(crate) fn resolve_wildcards(&self, mut list: Ensemble) -> Ensemble {
         list.resolve_wildcards(self.known());
         list
@@ -120,11 +121,11 @@ impl ServerLists {
         std::iter::once(&self.present).chain(&self.earlier).chain(&self.heard)
     }
 
-    /// The hosts whose servers may log in: those of this server's lists, and of the lists that the servers on them have now. A leader that
-    /// was not restarted yet needs the new servers of its followers' list for a quorum (see `zab`'s `lists`).
+    /// The hosts that may authenticate as peers: those in this server's memberships, and in the current memberships of those
+    /// members. A leader that has not been restarted yet needs the new servers in its followers' membership for a quorum.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = &str> {
         let own = || std::iter::once(&self.present).chain(&self.earlier);
-        // Who lags behind a change through the log does not say so again when it has caught up.
+        // Skip older versions: a peer that lagged behind a reconfig does not report again after catching up.
         let theirs = self
             .theirs
             .iter()
@@ -133,12 +134,12 @@ impl ServerLists {
         servers.flat_map(|server| &server.addresses).map(|address| address.host.as_str())
     }
 
-    /// How votes are counted by the earlier lists.
+    /// The quorum configurations of the previous memberships.
     pub(crate) fn earlier(&self) -> Vec<Configuration> {
         self.earlier.iter().map(Ensemble::configuration).collect()
     }
 
-    /// Another server goes by these. True if one of them is new.
+    /// Records memberships reported by a peer. Returns whether any was new.
     pub(crate) fn hear(&mut self, lists: &[Ensemble]) -> bool {
         let before = self.heard.len();
         for list in lists {
@@ -149,12 +150,12 @@ impl ServerLists {
         self.heard.len() > before
     }
 
-    /// This is the present list of `peer`. True if it had another one.
+    /// Records the current membership of `peer`. Returns whether it changed.
     pub(crate) fn hear_present(&mut self, peer: NodeId, list: &Ensemble) -> bool {
         self.theirs.insert(peer, list.clone()).as_ref() != Some(list)
     }
 
-    /// Keeps the earlier lists that count, and no others. True if that changed anything.
+    /// Sets the previous memberships to those in `active`, and persists them. Returns whether anything changed.
     pub(crate) fn keep(&mut self, counting: &[Configuration]) -> Result<bool, StartError> {
         let counts = |list: &Ensemble, one: &Configuration| list.configuration() == *one;
         if self.earlier.len() == counting.len() && self.earlier.iter().zip(counting).all(|(list, one)| counts(list, one)) {
@@ -167,18 +168,18 @@ impl ServerLists {
                 self.earlier.extend(self.heard.iter().find(|list| counts(list, one)).cloned());
             }
         }
-        // One that counts may never have been heard in full: that is no reason to write again at every turn.
+        // The full text of an active configuration may be unknown. Do not rewrite the file on every iteration in that case.
         if self.earlier == before {
             return Ok(false);
         }
         if self.earlier.len() < before.len() {
-            info!("a majority of the earlier servers has the present list: only that counts from now on");
+            info!("membership change complete: a majority of the previous membership has adopted the new one");
         }
         keep_servers(&self.disk, self.text().as_bytes())?;
         Ok(true)
     }
 
-    /// The present list as it goes with each notification, and the earlier ones behind it: as comments, which Java passes over.
+    /// Encodes the current membership for notifications. Previous ones follow as comments, which Java ignores.
     pub(crate) fn said(&self) -> Bytes {
         let mut text = self.present.to_string() + QUORATE;
         for earlier in &self.earlier {
@@ -191,7 +192,7 @@ impl ServerLists {
         text.into()
     }
 
-    /// What another server said in this way; nothing if it says nothing sensible.
+    /// The inverse of `encode`. Returns an empty list if the text is invalid.
     pub(crate) fn read_said(text: &[u8]) -> Vec<Ensemble> {
         let text = std::str::from_utf8(text).unwrap_or_default();
         let lists = text.split(EARLIER).enumerate().map(|(index, list)| {
@@ -201,7 +202,7 @@ impl ServerLists {
         lists.take(HEARD_MAX).collect::<Option<_>>().unwrap_or_default()
     }
 
-    /// Whether it is no Java server that said this.
+    /// Whether the text came from a Quorate server rather than a Java one.
     pub(crate) fn is_said_by_quorate(text: &[u8]) -> bool {
         std::str::from_utf8(text).is_ok_and(|text| text.contains(QUORATE))
     }
@@ -221,8 +222,8 @@ fn read(disk: &Disk) -> Result<Vec<Ensemble>, StartError> {
     parse(&read_servers(disk)?.unwrap_or_default()).map_err(|why| {
         let file = servers_file(disk);
         StartError::Data(format!(
-            "{file} says by which servers this one went before, and cannot be understood: {why}. If no server.N line was changed \
-             lately, remove it"
+            "failed to parse the stored membership in {file}: {why}. If no server.N line was changed recently, remove the \
+             file"
         ))
     })
 }
@@ -258,9 +259,9 @@ mod tests {
         assert_eq!(lists.earlier(), [ensemble(&[1, 2, 3]).configuration()]);
         assert_eq!(lists.servers().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 2, 3, 4]);
         assert!(!lists.keep(&lists.earlier()).unwrap());
-        assert_eq!(open(&[1, 2, 4]).earlier().len(), 1, "a restart does not forget it");
+        assert_eq!(open(&[1, 2, 4]).earlier().len(), 1, "previous membership survives a restart");
         lists.hear(&[ensemble(&[2, 5])]);
-        assert!(lists.keep(&[ensemble(&[2, 5]).configuration()]).unwrap(), "another one took its place");
+        assert!(lists.keep(&[ensemble(&[2, 5]).configuration()]).unwrap(), "previous membership is replaced");
         assert_eq!(open(&[1, 2, 4]).earlier(), [ensemble(&[2, 5]).configuration()]);
         assert!(lists.keep(&[]).unwrap());
         assert!(open(&[1, 2, 4]).earlier().is_empty());
@@ -277,7 +278,7 @@ mod tests {
         open(newer.clone(), true).unwrap();
         let refused = open(ensemble(&[1, 2, 3]), true).unwrap_err().to_string();
         assert!(refused.contains("version 100000003"), "{refused}");
-        assert!(open(newer, true).is_ok() && open(ensemble(&[1, 2, 3]), false).is_ok(), "who has no history owes nothing");
+        assert!(open(newer, true).is_ok() && open(ensemble(&[1, 2, 3]), false).is_ok(), "a server without history accepts an older membership");
     }
 
     #[test]

@@ -9,59 +9,57 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use zookeeper_storage::PublishedSnapshot;
 
-/// A message from the protocol's loop to the replica's.
+/// A message from the protocol loop to the replica loop.
 pub(crate) enum MessageFromProtocol {
-    /// See [`ProtocolReport`].
     Report(ProtocolReport),
     /// The snapshot being taken is durable.
     Saved(PublishedSnapshot),
-    /// The leader's snapshot is in force, and this is the tree that it holds.
+    /// The leader's snapshot is installed, resulting in `tree`.
     Installed { position: Position, tree: Box<Tree> },
-    /// The list of servers has changed. If this server is to be found elsewhere now: by which transaction.
+    /// The membership has changed. `moved_by` is the transaction that changed this server's addresses, if any.
     ListChanged { moved_by: Option<Position> },
-    /// An operator's snapshot is about to replace everything: the replica serves no more.
+    /// A restore is about to replace all data. The replica must stop serving.
     Restoring,
-    /// The operator's snapshot is in force, and this new replica holds it. The operator waits at `tell`.
+    /// The uploaded snapshot is installed in a new replica. The admin request waits for `reply`.
     Restored { replica: Box<Replica>, tell: oneshot::Sender<Result<(), String>> },
-    /// The protocol's loop has ended for this reason.
+    /// The protocol loop has exited with this error.
     Stopped(FatalError),
 }
 
-/// A message from the replica's loop to the protocol's.
+/// A message from the replica loop to the protocol loop.
 pub(crate) enum MessageFromReplica {
-    /// See [`ProtocolCommand`].
     Command(ProtocolCommand),
-    /// An operator wants this server to lead.
+    /// Transfer leadership to this server, on an operator's request.
     Lead,
-    /// An operator's snapshot is to replace all that this leader has. The tree's list of servers has this version.
+    /// Replace all of this leader's data with an uploaded snapshot. `membership_version` is the version in the current tree.
     Restore { restore: Box<PreparedRestore>, list_version: i64 },
-    /// The commands after this one are those of the replica that came with [`MessageFromProtocol::Restored`].
+    /// Subsequent commands come from the replica delivered by [`MessageFromProtocol::Restored`].
     Replaced,
 }
 
 /// A request from an operator.
 pub(crate) enum AdminRequest {
-    /// A snapshot, once it is durable.
+    /// Take a snapshot, and reply once it is durable.
     Snapshot(oneshot::Sender<PublishedSnapshot>),
-    /// That this server leads.
+    /// Transfer leadership to this server.
     Lead,
-    /// That this takes the place of all that this leader has.
+    /// Replace all of this leader's data.
     Replace(PreparedRestore),
 }
 
-/// An operator's snapshot that is ready to be installed.
+/// An uploaded snapshot that is ready to be installed.
 pub(crate) struct PreparedRestore {
     pub(crate) snapshot: ReceivedSnapshot,
-    /// The epoch that this server led when it gave the snapshot its zxid.
+    /// The epoch in which this leader assigned the snapshot's zxid.
     pub(crate) led: u64,
-    /// The latest epoch of which the tree tells: all transactions from now on are to be of later ones.
+    /// The highest epoch in the uploaded tree. All future transactions must have a higher one.
     pub(crate) beyond: u64,
     /// Receives `Ok` once the snapshot is installed here, or the reason why nothing was changed.
     pub(crate) tell: oneshot::Sender<Result<(), String>>,
 }
 
 impl PreparedRestore {
-    /// Changes nothing, and tells the operator why.
+    /// Discards the snapshot and reports `reason` to the operator.
     pub(crate) fn refuse(self, why: String) {
         spawn_blocking(move || {
             let _ = self.snapshot.sealed.discard();
@@ -69,8 +67,8 @@ impl PreparedRestore {
         });
     }
 
-    /// The reason if the ensemble is not as it was when the snapshot got its zxid.
+    /// The error for a leader or membership change after the snapshot's zxid was assigned.
     pub(crate) fn outdated() -> String {
-        "the leader or the list of servers changed while the snapshot was written: send it again".to_owned()
+        "the leader or the membership changed while the snapshot was being written: retry the restore".to_owned()
     }
 }

@@ -1,7 +1,7 @@
 //! The server's metrics, under ZooKeeper's names. They feed `mntr`, the AdminServer's `monitor`, and Prometheus.
 //!
-//! ZooKeeper has some five hundred values, most of which tell of its own queues and threads. Here are those that mean something in this
-//! server, each with ZooKeeper's meaning.
+//! Most of ZooKeeper's roughly 500 metrics describe its internal queues and threads. Only those that apply to this server are
+//! exported, with the same meaning.
 
 mod process;
 mod text;
@@ -16,7 +16,7 @@ use zookeeper_member::{Distribution, MntrCounters, PacketSizes};
 /// The member side's metrics since startup or `srst`. For the client side, see [`MntrCounters`].
 #[derive(Default)]
 pub(crate) struct MemberCounters {
-    /// How often this server looked for a leader.
+    /// Number of times this server entered leader election.
     pub(crate) looking_count: u64,
     /// Learners that were sent a snapshot.
     pub(crate) snap_count: u64,
@@ -28,31 +28,31 @@ pub(crate) struct MemberCounters {
     pub(crate) learner_proposal_received_count: u64,
     /// Commits that this learner has received.
     pub(crate) learner_commit_received_count: u64,
-    /// Commands `snapshot` that failed.
+    /// Failed `snapshot` commands.
     pub(crate) snapshot_error_count: u64,
-    /// Those that came too soon.
+    /// Rate-limited `snapshot` commands.
     pub(crate) snapshot_rate_limited_count: u64,
-    /// Commands `restore` that failed.
+    /// Failed `restore` commands.
     pub(crate) restore_error_count: u64,
-    /// Those that came too soon.
+    /// Rate-limited `restore` commands.
     pub(crate) restore_rate_limited_count: u64,
-    /// Milliseconds that a restore takes.
+    /// Restore duration, in milliseconds.
     pub(crate) restore_time: Distribution,
-    /// Milliseconds that a sync of the log takes.
+    /// Transaction log fsync latency, in milliseconds.
     pub(crate) fsynctime: Distribution,
-    /// Milliseconds that a snapshot takes.
+    /// Snapshot duration, in milliseconds.
     pub(crate) snapshottime: Distribution,
-    /// Milliseconds that an election takes.
+    /// Election duration, in milliseconds.
     pub(crate) election_time: Distribution,
     /// Milliseconds without a leader.
     pub(crate) unavailable_time: Distribution,
-    /// Transactions that one sync of the log covered.
+    /// Transactions per fsync.
     pub(crate) sync_processor_batch_size: Distribution,
-    /// Bytes of this leader's proposals.
+    /// Sizes of this leader's proposals, in bytes.
     pub(crate) proposal_sizes: PacketSizes,
 }
 
-/// Tells `sink` values by their names.
+/// Passes each listed field to `sink`, using the field name as the metric name.
 macro_rules! each {
     ($sink:ident, $kind:ident of $from:expr => $($name:ident),*) => {
         $($sink(stringify!($name), each!($kind, $from.$name));)*
@@ -61,30 +61,25 @@ macro_rules! each {
     ($kind:ident, $value:expr) => { MetricValueByType::$kind(&$value) };
 }
 
-/// Values that are sampled on request instead of counted: `name`, value.
+/// Names and values of the metrics that are sampled on request.
 pub(crate) type Gauges = Vec<(&'static str, GaugeNumber)>;
 
 /// A sampled value.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum GaugeNumber {
-    /// A whole number.
     Whole(i64),
-    /// Another one.
     Real(f64),
 }
 
 /// All values that go into one metrics report.
 pub(crate) struct MetricsInput<'a> {
-    /// What is looked at.
     pub(crate) gauges: Gauges,
-    /// What the clients' half has counted.
     pub(crate) of_clients: &'a MntrCounters,
-    /// What the member's half has counted.
     pub(crate) of_member: &'a MemberCounters,
 }
 
 impl MetricsInput<'_> {
-    /// Everything by name: first the gauges, then what is kept.
+    /// Visits every metric: first the gauges, then the counters and summaries.
     fn each(&self, sink: &mut dyn FnMut(&'static str, MetricValueByType<'_>)) {
         for &(name, gauge) in &self.gauges {
             sink(name, MetricValueByType::Gauge(gauge));
@@ -99,23 +94,23 @@ impl MetricsInput<'_> {
         each!(sink, Counter of member => learner_proposal_received_count, learner_commit_received_count);
         each!(sink, Counter of member => snapshot_error_count, snapshot_rate_limited_count);
         each!(sink, Counter of member => restore_error_count, restore_rate_limited_count);
-        // Whose detail is Java's BASIC …
+        // Java's `BASIC` detail level.
         each!(sink, Summary of member => fsynctime, snapshottime, restore_time, election_time, unavailable_time);
         each!(sink, Summary of clients => node_created_watch_count, node_deleted_watch_count, node_changed_watch_count);
         each!(sink, Summary of clients => node_children_watch_count);
         each!(sink, Summary of member => sync_processor_batch_size);
-        // … and those whose detail is ADVANCED.
+        // Java's `ADVANCED` detail level.
         each!(sink, Distribution of clients => readlatency, updatelatency);
     }
 
-    /// `mntr`'s lines after the first ones, as `key`, value: a summary is five of them, a distribution nine.
+    /// The key-value pairs after the header of `mntr`. A summary expands to five pairs, a distribution to nine.
     pub(crate) fn flat(&self) -> Vec<(String, GaugeNumber)> {
         let mut lines = Vec::new();
         self.each(&mut |name, value| text::flatten(name, value, &mut lines));
         lines
     }
 
-    /// As Prometheus reads it.
+    /// Renders the Prometheus text format.
     pub(crate) fn prometheus(&self) -> String {
         text::prometheus(self)
     }

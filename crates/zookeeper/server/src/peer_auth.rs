@@ -1,17 +1,17 @@
 //! Authentication between servers (Java: `SaslQuorumAuthLearner`, `SaslQuorumAuthServer`).
 //!
-//! The server that opens a connection logs in: first thing at the quorum port, and right after the greeting at the election port. The first
-//! eight bytes show whether a peer logs in or starts with something else.
+//! The server that opens a connection authenticates: immediately on the quorum port, and after the initial message on the
+//! election port. The first eight bytes show whether the peer is starting a SASL exchange.
 //!
 //! ```text
-//!   caller                              called server
-//!      ── in progress, nothing ──▶
-//!      ◀── in progress, challenge ──
-//!      ── in progress, answer ──▶
-//!      ◀── success, reply ──            or error, nothing
+//!   initiator                           acceptor
+//!      ── IN_PROGRESS, empty ──▶
+//!      ◀── IN_PROGRESS, challenge ──
+//!      ── IN_PROGRESS, response ──▶
+//!      ◀── SUCCESS, reply ──            or ERROR, empty
 //! ```
 //!
-//! That is with passwords. Kerberos has other tokens in the same steps: see [`kerberos_auth`].
+//! The diagram shows DIGEST-MD5. Kerberos uses the same steps with different tokens: see [`kerberos_auth`].
 
 mod kerberos_auth;
 
@@ -32,49 +32,49 @@ use tracing::warn;
 use zookeeper_wire::config::HostPort;
 use zookeeper_wire::digest_md5::SERVERS;
 
-/// What a login begins with (Java: `QuorumAuth.QUORUM_AUTH_MAGIC_NUMBER`, written as −0xa0dbcafecafe1234).
+/// Prefix of every authentication packet (Java: `QuorumAuth.QUORUM_AUTH_MAGIC_NUMBER`, written as −0xa0dbcafecafe1234).
 const MAGIC: i64 = 0x5f24_3501_3501_edcc;
 
-/// Who logs in begins sooner than this.
+/// Timeout for a peer to start authenticating when authentication is optional.
 const SILENCE: Duration = Duration::from_secs(2);
 
 const IN_PROGRESS: i32 = 0;
 const SUCCESS: i32 = 1;
 const ERROR: i32 = -1;
 
-/// How servers log in to each other (`quorum.auth.*`).
+/// Peer authentication settings (`quorum.auth.*`).
 #[derive(Debug)]
 pub struct PeerLogins {
-    /// How this server logs in to others. `None`: it does not (`learnerRequireSasl=false`).
+    /// Credentials for outgoing connections. `None` with `learnerRequireSasl=false`.
     pub own: Option<OwnLoginCredentials>,
-    /// How others log in here.
+    /// Credentials accepted on incoming connections.
     pub others: AcceptedPeerCredentials,
-    /// Whether they have to (`serverRequireSasl`).
+    /// Whether incoming connections must authenticate (`serverRequireSasl`).
     pub required: bool,
 }
 
-/// The section `QuorumLearner` of jaas.conf.
+/// The `QuorumLearner` section of jaas.conf.
 pub enum OwnLoginCredentials {
-    /// With DIGEST-MD5.
+    /// DIGEST-MD5.
     Password {
-        /// Who this server is to others.
+        /// The user name presented to peers.
         user: String,
-        /// Its password.
+        /// The user's password.
         password: String,
     },
-    /// With Kerberos.
+    /// Kerberos (GSSAPI).
     Kerberos(PeerInitiator),
 }
 
-/// The section `QuorumServer` of jaas.conf.
+/// The `QuorumServer` section of jaas.conf.
 pub enum AcceptedPeerCredentials {
-    /// With DIGEST-MD5: the passwords of those who may.
+    /// DIGEST-MD5 passwords by user name.
     Passwords(BTreeMap<String, String>),
-    /// With Kerberos.
+    /// Kerberos (GSSAPI).
     Kerberos(PeerAcceptor),
 }
 
-/// Without the password.
+/// Omits the password.
 impl fmt::Debug for OwnLoginCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -84,7 +84,7 @@ impl fmt::Debug for OwnLoginCredentials {
     }
 }
 
-/// Without a password.
+/// Omits the passwords.
 impl fmt::Debug for AcceptedPeerCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -100,14 +100,14 @@ struct QuorumAuthPacket {
 }
 
 impl PeerLogins {
-    /// These lists of servers count from now on.
+    /// Updates the hosts that may authenticate with Kerberos.
     pub(crate) fn learn(&self, lists: &ServerLists) {
         if let AcceptedPeerCredentials::Kerberos(tickets) = &self.others {
             tickets.set_hosts(lists.hosts());
         }
     }
 
-    /// Logs in to the server that was called at one of `places`. The first of them names its host.
+    /// Authenticates an outgoing connection. The first of `endpoints` provides the peer's host name.
     pub(crate) async fn log_in(&self, socket: &ClientOrPeerSocket, places: &[HostPort]) -> Result<()> {
         let (user, password) = match &self.own {
             None => return Ok(()),
@@ -117,27 +117,27 @@ impl PeerLogins {
             Some(OwnLoginCredentials::Password { user, password }) => (user, password),
         };
         let refused =
-            |why: &str| Error::new(ErrorKind::PermissionDenied, format!("this server cannot log in to it as {user}: {why}"));
+            |why: &str| Error::new(ErrorKind::PermissionDenied, format!("failed to authenticate to the peer as {user}: {why}"));
         say(socket, IN_PROGRESS, b"").await?;
-        // No more than that is read: what follows is for others.
+        // Do not read ahead: later bytes belong to the election or quorum protocol.
         let challenge = hear_exactly(socket).await?;
         let answer = SERVERS.answer(&challenge.token, &nonce(), user, password).filter(|_| challenge.status == IN_PROGRESS);
-        let answer = answer.ok_or_else(|| refused("it sends no challenge"))?;
+        let answer = answer.ok_or_else(|| refused("no valid challenge received"))?;
         say(socket, IN_PROGRESS, &answer.text).await?;
         let reply = hear_exactly(socket).await?;
         match reply.status {
             SUCCESS if reply.token == answer.reply.as_bytes() => Ok(()),
-            SUCCESS => Err(refused("it does not know the password itself")),
-            _ => Err(refused("it knows no such user, or another password")),
+            SUCCESS => Err(refused("the peer failed mutual authentication")),
+            _ => Err(refused("unknown user or wrong password")),
         }
     }
 
-    /// Lets a caller in who logs in, or who need not. `unread` holds what was read already and has not been looked at.
+    /// Accepts a peer if it authenticates or authentication is optional. `unread` holds buffered, unprocessed input.
     pub(crate) async fn admit(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
         let judged = self.judge(socket, unread).await;
         match judged {
             Err(error) if self.required => {
-                // It may be gone.
+                // The peer may have disconnected.
                 let _ = say(socket, ERROR, b"").await;
                 Err(Error::new(ErrorKind::PermissionDenied, error))
             }
@@ -145,11 +145,11 @@ impl PeerLogins {
                 let from = socket.peer_addr().ok().map(|from| from.to_string());
                 warn!(
                     from,
-                    "another server fails to log in, and is let in since quorum.auth.serverRequireSasl is false: {error}"
+                    "accepting a peer that failed to authenticate, because quorum.auth.serverRequireSasl is false: {error}"
                 );
                 say(socket, ERROR, b"").await
             }
-            // It had nothing to say, or does not log in.
+            // The peer authenticated, sent nothing, or skipped authentication.
             _ => Ok(()),
         }
     }
@@ -157,14 +157,14 @@ impl PeerLogins {
     async fn judge(&self, mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
         while unread.len() < 8 {
             let read = socket.read_buf(unread);
-            // Who need not log in may have nothing to say before it hears something.
+            // If authentication is optional, the peer may be waiting for this server to send first.
             let read = if self.required { Ok(read.await) } else { timeout(SILENCE, read).await };
             if !matches!(read, Ok(Ok(1..))) {
-                return Err(Error::new(ErrorKind::UnexpectedEof, "it does not log in"));
+                return Err(Error::new(ErrorKind::UnexpectedEof, "peer did not authenticate"));
             }
         }
         if (&unread[..8]).get_i64() != MAGIC {
-            return Err(Error::other("it does not log in, which quorum.auth.serverRequireSasl requires"));
+            return Err(Error::other("peer did not authenticate, but quorum.auth.serverRequireSasl is true"));
         }
         let first = hear(socket, unread).await?;
         let users = match &self.others {
@@ -218,7 +218,7 @@ async fn hear_exactly(mut socket: &ClientOrPeerSocket) -> Result<QuorumAuthPacke
 
 fn token_length(magic: i64, length: i32) -> Result<usize> {
     let length = usize::try_from(length.max(0)).ok().filter(|&length| magic == MAGIC && length <= TOKEN_BYTES_MAX);
-    length.ok_or_else(|| Error::new(ErrorKind::InvalidData, "what it says is no step of a login"))
+    length.ok_or_else(|| Error::new(ErrorKind::InvalidData, "malformed authentication packet"))
 }
 
 #[cfg(test)]
@@ -232,20 +232,20 @@ mod tests {
         PeerLogins { own: Some(OwnLoginCredentials::Password { user, password }), others, required }
     }
 
-    /// Returns whether the login succeeds for the caller and for the called server, and whether the next bytes arrive intact.
+    /// Returns whether the handshake succeeds for the initiator and for the acceptor, and whether subsequent bytes arrive intact.
     async fn meet(caller: &PeerLogins, called: &PeerLogins) -> (bool, bool, bool) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let address = listener.local_addr().expect("its address");
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
+        let address = listener.local_addr().expect("get local address");
         let call = async {
-            let socket = ClientOrPeerSocket::Plain(TcpStream::connect(address).await.expect("somebody listens"));
+            let socket = ClientOrPeerSocket::Plain(TcpStream::connect(address).await.expect("connect"));
             let in_time = caller.log_in(&socket, &[]).await.is_ok();
             if in_time {
-                (&socket).write_all(b"what follows").await.expect("it listens");
+                (&socket).write_all(b"what follows").await.expect("write to socket");
             }
             in_time
         };
         let listen = async {
-            let socket = ClientOrPeerSocket::Plain(listener.accept().await.expect("a caller").0);
+            let socket = ClientOrPeerSocket::Plain(listener.accept().await.expect("accept").0);
             let mut unread = BytesMut::new();
             let admitted = called.admit(&socket, &mut unread).await.is_ok();
             while admitted && unread.len() < 12 && (&socket).read_buf(&mut unread).await.is_ok_and(|read| read > 0) {}
@@ -259,13 +259,13 @@ mod tests {
     async fn servers_log_in_if_they_have_to() {
         let silent = PeerLogins { own: None, ..logins("a", false) };
         assert_eq!(meet(&logins("a", true), &logins("a", true)).await, (true, true, true));
-        assert_eq!(meet(&silent, &logins("a", false)).await, (true, true, true), "nobody has to");
+        assert_eq!(meet(&silent, &logins("a", false)).await, (true, true, true), "authentication is optional");
         assert_eq!(meet(&silent, &logins("a", true)).await, (true, false, false));
         assert_eq!(meet(&logins("b", false), &logins("a", true)).await, (false, false, false));
         assert_eq!(
             meet(&logins("b", false), &logins("a", false)).await,
             (false, true, false),
-            "it is let in, and goes by itself"
+            "the acceptor allows the peer, but the initiator gives up"
         );
     }
 

@@ -1,8 +1,7 @@
-//! The protocol's event loop: the log, the links to other servers, pings and votes. It never waits for the [replica](crate::replica_loop).
-//! With more than one thread it has its own.
+//! The protocol's event loop: the log, peer links, pings and votes. It never blocks on the [replica](crate::replica_loop), and
+//! runs on a dedicated thread if the server has more than one.
 //!
-//! Everything that is ready is handled before anything is carried out, so that what goes to one server, and what goes to the log,
-//! goes together.
+//! Each iteration handles all ready inputs before executing any effects, which batches peer messages and log writes.
 
 mod peers;
 mod restore;
@@ -40,7 +39,7 @@ use zookeeper_storage::PublishedSnapshot;
 use zookeeper_wire::config::{Ensemble, servers};
 use zookeeper_wire::quorum::SenderInfo;
 
-/// What the protocol's loop is made of. It can be sent to another thread.
+/// The `Send` components from which the protocol loop is built on its thread.
 pub(crate) struct ProtocolLoopParts {
     pub(crate) config: Config,
     pub(crate) clock: Clock,
@@ -60,11 +59,10 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) panic_watch: PanicWatch,
 }
 
-/// The protocol's event loop.
 struct ProtocolLoop {
     config: Config,
     clock: Clock,
-    /// When this turn began.
+    /// Start time of the current iteration.
     now: Instant,
     protocol: ProtocolRunner,
     lists: ServerLists,
@@ -76,35 +74,35 @@ struct ProtocolLoop {
     status: Arc<SharedStatus>,
     journal: DecisionLog,
     to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
-    /// What the replica is told at the end of this turn.
+    /// Messages to send to the replica at the end of the iteration.
     for_replica: Vec<MessageFromProtocol>,
-    /// The newest snapshot of this server.
     newest: Option<PublishedSnapshot>,
-    /// The connections that are believed in. Nothing is heard of any other.
+    /// The current connection of each link. Events from any other connection are ignored.
     connections: SmallMap<(NodeId, LinkKind), PeerConnectionId>,
-    /// The last connection that there was when the link to a peer was last closed: what is still to be heard of it is void.
+    /// The highest connection id when each peer's link was last closed. Queued events up to that id are stale.
     closed_through: SmallMap<NodeId, PeerConnectionId>,
-    /// What peers want to be read, once they have taken what was read before.
+    /// Log reads for peers, deferred until their outboxes drain.
     fetches: SmallMap<NodeId, consensus::Fetch>,
-    /// Whom this server heard no more when it led. Whether it hears them look for another leader shows which way its network is closed.
+    /// Peers that have been silent since this server lost its quorum as leader. A notification from one shows the direction of
+    /// the partition.
     unheard: SmallSet<NodeId>,
     effects: Vec<ProtocolEffect>,
     tally: MetricsTransitionTracker,
-    /// The files for the list of servers, if the log may change it and they are writable.
+    /// Set if reconfig is enabled and the files are writable.
     files: Option<DynamicConfigFiles>,
-    /// The versions of the lists in those files.
+    /// The membership versions in those files.
     stored_versions: Vec<Position>,
     /// The active membership with its wildcards resolved: the base of the next reconfig.
     membership_text: Bytes,
-    /// The lists that each peer has sent over its current connection for elections.
+    /// The memberships that each peer has sent over its current election connection.
     peer_lists: SmallMap<NodeId, Vec<Ensemble>>,
-    /// To be put into force when this turn is over.
+    /// A restore to install after this iteration.
     restore: Option<PreparedRestore>,
-    /// The commands that arrive are those of a replica that was replaced.
+    /// Set after a restore, while queued commands still come from the old replica.
     drops_old_commands: bool,
 }
 
-/// Opens the ports for other servers on this thread, and runs until the disk fails.
+/// Serves the peer ports on this thread, and runs the loop until a fatal error.
 pub(crate) async fn run(parts: ProtocolLoopParts) {
     let ProtocolLoopParts { config, clock, lists, snapshotting, disk, from_replica, panic_watch, .. } = parts;
     let (peer_events, peers) = mpsc::unbounded_channel();
@@ -148,10 +146,10 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     };
     let stop = match opened {
         Ok(()) => it.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
-        Err(error) => FatalError::Setting(format!("the ports for other servers cannot be watched: {error}")),
+        Err(error) => FatalError::Setting(format!("failed to register the peer ports with the runtime: {error}")),
     };
-    // The replica's loop may be busy: it says the same when it ends the server.
-    error!(%stop, "the protocol stops");
+    // Log now: the replica loop also reports the error, but may be busy.
+    error!(%stop, "protocol loop stopped");
     let _ = it.to_replica.send(MessageFromProtocol::Stopped(stop));
 }
 
@@ -161,10 +159,10 @@ impl ProtocolLoop {
         let mut batch = ProtocolInputBatch::default();
         loop {
             timer.set(self.protocol.deadline());
-            // What other servers send waits outside while the replica lags too far behind: it would end up in memory.
+            // Stop reading from peers while the replica lags too far behind, to bound memory use.
             let listens = !self.protocol.is_full();
             queues.fill(&mut batch, &mut timer, listens).await;
-            // All that was gathered happens at once.
+            // The whole batch shares one timestamp.
             self.now = self.clock.now();
             if let Some((event, text)) = wall_watch.look(self.now, wall()) {
                 info!("{text}");
@@ -208,7 +206,7 @@ impl ProtocolLoop {
         self.quorum.serve_observers(self.protocol.consensus().is_observer_master());
         self.keep_lists();
         self.publish();
-        // Last of all: nothing may be proposed between the check and the restore.
+        // Must come last: nothing may be proposed between the check and the restore.
         if let Some((restore, list_version)) = restore {
             self.begin_restore(restore, list_version);
         }
@@ -216,7 +214,7 @@ impl ProtocolLoop {
         Ok(())
     }
 
-    /// Shows the protocol's status to the replica's loop.
+    /// Publishes the protocol's status to the replica loop.
     fn publish(&self) {
         let protocol = self.protocol.consensus();
         let mut status = lock(&self.status.protocol);
@@ -231,7 +229,7 @@ impl ProtocolLoop {
 
     fn send_to_replica(&mut self) {
         for message in self.for_replica.drain(..) {
-            // A loop that is gone has said why.
+            // If the replica loop has exited, it has reported the error.
             let _ = self.to_replica.send(message);
         }
     }
@@ -240,7 +238,7 @@ impl ProtocolLoop {
         pass_to_protocol(&mut self.protocol, self.now, input, &mut self.effects);
     }
 
-    /// What is for the replica goes this way, so that it comes after the reports of earlier turns.
+    /// Disk events for the replica pass through this loop, which orders them after the reports of earlier iterations.
     fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
         match event {
             DiskEvent::Persisted { ticket, took, count } => {
@@ -295,7 +293,7 @@ impl ProtocolLoop {
             }
             ProtocolEffect::Fetch(fetch) => self.fetch(fetch),
             ProtocolEffect::Connect { peer, link: LinkKind::Quorum } => {
-                // Whatever this peer was before, it is the leader now.
+                // The peer is now the leader, so any existing link to it is stale.
                 self.connections.remove(&(peer, LinkKind::Quorum));
                 self.closed_through.insert(peer, self.quorum.newest());
                 if self.protocol.consensus().observer_master() == Some(peer) {
@@ -304,7 +302,7 @@ impl ProtocolLoop {
                     self.quorum.connect(peer);
                 }
             }
-            // The election's connections are opened when there is something to say.
+            // Election connections are opened on demand.
             ProtocolEffect::Connect { .. } => {}
             ProtocolEffect::Disconnect { peer, link: LinkKind::Quorum } => {
                 self.closed_through.insert(peer, self.quorum.newest());
@@ -329,9 +327,9 @@ impl ProtocolLoop {
             ProtocolEffect::InstallSnapshot { snapshot, entries } => {
                 self.persist(persists);
                 let arrived = self.snapshotting.take_arrived();
-                // The protocol asks once for each that arrived, and a later one arrives only after that.
+                // The protocol installs each received snapshot at most once, and before the next one arrives.
                 let arrived = arrived.filter(|arrived| arrived.sealed.position() == snapshot.position).ok_or_else(|| {
-                    FatalError::Data(format!("the snapshot of {} that was to be put into force is gone", snapshot.position))
+                    FatalError::Data(format!("cannot install the snapshot at {}: it is no longer staged", snapshot.position))
                 })?;
                 self.tell_data(SnapshotAndFetchCommand::Merge { arrived, entries });
             }
@@ -346,7 +344,7 @@ impl ProtocolLoop {
                 let leader = if master.is_some() { self.protocol.consensus().leader() } else { role.leader(self.config.me()) };
                 let [leader, master] = [leader, master].map(|id| id.map(|NodeId(id)| id));
                 let took = self.tally.on_role(&mut lock(&self.status.metrics), self.now, role);
-                // Java's words, by which people search their logs.
+                // Use Java's wording, which operators search their logs for.
                 let state = match role {
                     Role::Leader => "LEADING",
                     Role::Follower { .. } => "FOLLOWING",
@@ -359,12 +357,12 @@ impl ProtocolLoop {
                 }
             }
             ProtocolEffect::ReplicaHangs(silence) => {
-                let text = format!("tries to hand leadership over: its tree has not answered for {} s", silence.as_secs());
+                let text = format!("is attempting a leadership transfer: the state machine has been unresponsive for {} s", silence.as_secs());
                 error!("{text}");
                 self.journal.record(Event::StateMachineHung { elapsed_ms: millis(silence) }, text);
             }
             ProtocolEffect::NothingApplied(waited) => {
-                let text = format!("its tree has applied nothing for {} s, although transactions wait", waited.as_secs());
+                let text = format!("has applied no transactions for {} s, although some are pending", waited.as_secs());
                 warn!("{text}");
                 self.journal.record(Event::ApplyStalled { elapsed_ms: millis(waited) }, text);
             }
@@ -388,7 +386,7 @@ impl ProtocolLoop {
         }
     }
 
-    /// What a learner catches up on is read as fast as the learner takes it.
+    /// Paces a learner's catch-up reads by the rate at which its outbox drains.
     fn fetch(&mut self, fetch: consensus::Fetch) {
         match fetch.reader {
             FetchRecipient::Peer(peer) if !self.quorum.is_drained(peer) => {
@@ -400,7 +398,7 @@ impl ProtocolLoop {
 
     fn send_snapshot(&mut self, to: NodeId, message: &Message) {
         let Message::Packet(packet @ Packet::Snapshot { position }) = message else {
-            unreachable!("a snapshot goes with the packet that names it");
+            unreachable!("SendSnapshot carries a Snapshot packet");
         };
         let leaving = self.snapshotting.send(*position);
         self.quorum.send_snapshot(to, packet, leaving);
@@ -409,7 +407,7 @@ impl ProtocolLoop {
     fn explain(&self, decision: &Decision) {
         let text = decision.to_string();
         info!("{text}");
-        // Without these nobody can say later who led, however often that changed.
+        // Never throttle these: the leader history is reconstructed from them.
         let tells_who_leads = matches!(
             decision,
             Decision::Leads { .. } | Decision::Serves { .. } | Decision::StoppedLeading { epoch: Some(_), .. }
@@ -424,7 +422,7 @@ impl ProtocolLoop {
         }
     }
 
-    // A disk thread that is gone has said why, or is about to.
+    // If a disk thread has exited, it reports the error itself.
     fn tell_log(&self, command: LogCommand) {
         let _ = self.log.send(command);
     }

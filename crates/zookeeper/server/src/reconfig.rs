@@ -1,11 +1,11 @@
-//! Dynamic reconfiguration (`reconfigEnabled`). The protocol's memberships are stored as texts with addresses, in files beside zoo.cfg, as
-//! Java's servers store them (`QuorumPeer.setQuorumVerifier`, `QuorumPeerConfig.editStaticConfig`).
+//! Dynamic reconfiguration (`reconfigEnabled`). Memberships and their addresses are stored in text files next to zoo.cfg, as in
+//! Java (`QuorumPeer.setQuorumVerifier`, `QuorumPeerConfig.editStaticConfig`).
 //!
 //! ```text
-//!   zoo.cfg                    names the file with the list: dynamicConfigFile=…
-//!   zoo.cfg.dynamic.100000003  the list in force, by its version
-//!   zoo.cfg.dynamic.next       a list that may not be committed yet
-//!   zoo.cfg.bak                zoo.cfg as it was when it had the list itself
+//!   zoo.cfg                    points to the active membership: dynamicConfigFile=…
+//!   zoo.cfg.dynamic.100000003  the active membership, named after its version
+//!   zoo.cfg.dynamic.next       a pending membership, which may not be committed
+//!   zoo.cfg.bak                the original zoo.cfg, with its server lines
 //! ```
 //!
 //! The data directory has the same memberships (see `membership`), so these files may be regenerated or read-only.
@@ -20,7 +20,7 @@ use tracing::warn;
 use zab::ReconfigSetup;
 use zookeeper_wire::config::{Ensemble, Server, membership, read_membership};
 
-/// With what the protocol begins.
+/// The protocol's initial reconfig state.
 pub(crate) fn reconfiguration(config: &Config) -> Option<ReconfigSetup> {
     let reconfig = config.reconfig.as_ref()?;
     let pending = reconfig.pending.iter().map(membership).collect();
@@ -44,7 +44,7 @@ pub(crate) struct DynamicConfigFiles {
     me: NodeId,
     /// The addresses that this server listens on.
     local: Server,
-    /// The version that zoo.cfg leads to.
+    /// The membership version that zoo.cfg refers to.
     version: u64,
     pending: Option<Ensemble>,
 }
@@ -56,16 +56,17 @@ impl DynamicConfigFiles {
         Some(DynamicConfigFiles { zoo_cfg: file?, me: config.me(), local, version: file_version, pending })
     }
 
-    /// Whether they can be written. Better now than when the first leader wants it of all servers at once.
+    /// Checks at startup that the files are writable. Otherwise all servers would fail at once when the first leader triggers a
+    /// write.
     fn check(&self) -> io::Result<()> {
         let file = self.beside(".dynamic.check");
         self.write(&file, b"")?;
         remove_file(&file)?;
-        // A file that is mounted by itself cannot be replaced.
+        // An individually mounted file cannot be replaced.
         self.write(&self.zoo_cfg, &std::fs::read(&self.zoo_cfg)?)
     }
 
-    /// Keeps the list in force, and one that is pending. Durable when it returns.
+    /// Durably stores the active membership and the pending one, if any.
     pub(crate) fn keep(&mut self, present: &Ensemble, pending: Option<&Ensemble>) -> io::Result<()> {
         let next = self.beside(".dynamic.next");
         if let Some(pending) = pending
@@ -91,14 +92,14 @@ impl DynamicConfigFiles {
         Ok(())
     }
 
-    /// Lets zoo.cfg name the file with the list, and takes out of it what stands there now. All other lines stay as they are.
+    /// Points zoo.cfg to the dynamic file and removes the keys that moved there. Other lines are preserved.
     fn rewrite(&self, dynamic: &Path, list: &Ensemble) -> io::Result<()> {
         let before = std::fs::read(&self.zoo_cfg)?;
         let lines = logical_lines(&before);
         if !lines.iter().any(|line| key(line) == b"dynamicConfigFile") {
             self.write(&self.beside(".bak"), &before)?;
         }
-        // The client's port stays where it stands, unless this server's own line has one.
+        // Keep `clientPort` unless this server's `server.N` line has a client port.
         let has_client = list.servers.get(&self.me).is_some_and(|server| server.client.is_some());
         let goes = |line: &[u8]| {
             let key = key(line);
@@ -122,7 +123,7 @@ impl DynamicConfigFiles {
         let aside = PathBuf::from(aside);
         let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&aside)?;
         let like = self.zoo_cfg.metadata()?;
-        // Only root can give files away.
+        // Only root can change the owner.
         let _ = fchown(&file, Some(like.uid()), Some(like.gid()));
         file.set_permissions(like.permissions())?;
         file.write_all(text)?;
@@ -138,7 +139,7 @@ impl DynamicConfigFiles {
     }
 }
 
-/// A list as its file has it: sorted, and with its version only while it is pending (the other file's name has it).
+/// Renders a membership as sorted lines. Only the pending file includes the version; the active one has it in its name.
 fn lines(list: &Ensemble, with_version: bool) -> Vec<u8> {
     let text = list.to_string();
     let mut lines: Vec<&str> = text.lines().filter(|line| with_version || !line.starts_with("version=")).collect();
@@ -146,7 +147,7 @@ fn lines(list: &Ensemble, with_version: bool) -> Vec<u8> {
     lines.join("\n").into_bytes()
 }
 
-/// Lines of a properties file with their ends; one that ends with a backslash goes on.
+/// Splits a properties file into lines, keeping the terminators. A trailing backslash continues a line.
 fn logical_lines(text: &[u8]) -> Vec<&[u8]> {
     let mut lines = Vec::new();
     let mut begin = 0;
@@ -199,7 +200,7 @@ mod tests {
             read("zoo.cfg.dynamic.next").unwrap(),
             "server.10=c:1:2:participant\nserver.2=b:1:2:participant;0.0.0.0:4\nversion=100000003"
         );
-        assert_eq!(read("zoo.cfg").unwrap(), before, "it is not committed yet");
+        assert_eq!(read("zoo.cfg").unwrap(), before, "a pending membership leaves zoo.cfg unchanged");
 
         fs::set_permissions(&zoo_cfg, fs::Permissions::from_mode(0o640)).unwrap();
         files.check().unwrap();
@@ -213,7 +214,7 @@ mod tests {
         assert_eq!((read("zoo.cfg").unwrap(), read("zoo.cfg.bak").unwrap()), (after, before.to_owned()));
         assert!(read("zoo.cfg.dynamic.next").is_err());
 
-        // The next change leaves the copy alone, and a port in the server's own line takes the place of clientPort.
+        // The next change keeps the backup, and a client port in the server's line replaces clientPort.
         files.me = NodeId(2);
         files.keep(&list(0x1_0000_0007), None).unwrap();
         assert!(!read("zoo.cfg").unwrap().contains("clientPort") && read("zoo.cfg").unwrap().ends_with(".dynamic.100000007\n"));

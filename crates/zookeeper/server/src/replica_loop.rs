@@ -1,7 +1,7 @@
-//! The replica's event loop: the tree, and the clients' requests that wait for it. It shares its thread with the clients' sessions and watches,
-//! and with the [protocol](crate::protocol_loop) a queue in each direction, the [status](crate::status) and the journal.
+//! The replica's event loop: the tree and the pending client requests. It runs on the same thread as the sessions and watches. It
+//! shares a queue in each direction, the [status](crate::status) and the journal with the [protocol](crate::protocol_loop).
 //!
-//! Everything that is ready is handled before anything is carried out, so that what arrives together is proposed together.
+//! Each iteration handles all ready inputs before executing any effects, so that concurrent requests are proposed as one batch.
 
 mod admin_requests;
 mod ttl_check;
@@ -32,10 +32,10 @@ use ttl_check::UnsupportedTtlNodeDetector;
 use zookeeper_member::Outcome;
 use zookeeper_member::turn::wants_signs_of_life;
 
-/// When an expiry is overdue, the clients' threads get that much time to read their sockets, up to this limit.
+/// Maximum time for the socket threads to read pending input before sessions expire. The wait is also capped by how overdue the
+/// expiry is.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
-/// The replica's event loop.
 pub(crate) struct ReplicaLoop {
     core: Rc<ReplicaThreadState>,
     clients: Rc<Clients>,
@@ -43,7 +43,7 @@ pub(crate) struct ReplicaLoop {
     journal: DecisionLog,
     handing_over: SmallMap<RequestToken, oneshot::Sender<Outcome>>,
     orders: AdminRequests,
-    /// When this turn began.
+    /// Start time of the current iteration.
     now: Instant,
     wall: WallTime,
     effects: Vec<Effect>,
@@ -51,11 +51,11 @@ pub(crate) struct ReplicaLoop {
     ready: watch::Sender<bool>,
     extended_types: UnsupportedTtlNodeDetector,
     tally: MetricsTransitionTracker,
-    /// See [`MessageFromProtocol::ListChanged`].
+    /// See [`MessageFromProtocol::MembershipChanged`].
     moved_by: Option<Position>,
 }
 
-/// The inputs collected for one turn.
+/// The inputs collected for one iteration.
 #[derive(Default)]
 struct ReplicaTurnInputs {
     protocol: Vec<MessageFromProtocol>,
@@ -88,16 +88,16 @@ impl ReplicaLoop {
         }
     }
 
-    /// Runs until the disk fails or the log holds what cannot be understood.
+    /// Runs until a fatal error, such as a disk failure or an undecodable log entry.
     pub(crate) async fn run(mut self, mut protocol: mpsc::UnboundedReceiver<MessageFromProtocol>) -> FatalError {
         let mut timer = LoopTimer::new(self.core.clock());
         let mut batch = ReplicaTurnInputs::default();
-        // True once the sockets were read for the expiry that is due.
+        // Whether the sockets have been read since the current expiry became due.
         let mut has_listened = false;
         loop {
             let deadline = self.core.replica.borrow().deadline();
             if deadline == Instant::ZERO {
-                // It goes on at once, but the other tasks of this thread come first.
+                // More work is ready, but let the other tasks on this thread run first.
                 yield_now().await;
             }
             timer.set(deadline);
@@ -109,14 +109,15 @@ impl ReplicaLoop {
             })
             .await;
             (self.now, self.wall) = (self.core.clock().now(), wall());
-            // What clients and followers have said in time may lie in their sockets yet, above all after this process stood still.
+            // Heartbeats that clients and followers sent in time may still be in the socket buffers, especially after a process
+            // pause.
             let listens_first = batch.timeout && !has_listened && self.core.tree().deadline() <= self.now;
             if batch.timeout {
                 (has_listened, batch.timeout) = (listens_first, !listens_first);
             }
             if let Err(stop) = self.turn(&mut batch) {
                 error!(%stop, "stopping");
-                self.journal.record(journal::Event::Failed { error: stop.to_string() }, format!("stopped by itself: {stop}"));
+                self.journal.record(journal::Event::Failed { error: stop.to_string() }, format!("stopped on a fatal error: {stop}"));
                 self.clients.turn_away();
                 return stop;
             }
@@ -129,7 +130,7 @@ impl ReplicaLoop {
     }
 
     fn turn(&mut self, batch: &mut ReplicaTurnInputs) -> Result<(), FatalError> {
-        // In the order of `zookeeper_member::turn`.
+        // Keep the order that `zookeeper_member` specifies for an iteration.
         self.on_asked(std::mem::take(&mut batch.asked));
         for message in batch.protocol.drain(..) {
             self.on_protocol(message)?;
@@ -148,7 +149,7 @@ impl ReplicaLoop {
             self.extended_types.look(&self.core.tree())?;
         }
         self.clients.settle();
-        // The client that asked for the move is answered first.
+        // Reply to the reconfig request before restarting on the new addresses.
         let has_moved =
             self.moved_by.is_some_and(|reconfig| reconfig.index == 0 || reconfig <= status.applied || !self.core.serving());
         if has_moved { Err(FatalError::Moved) } else { Ok(()) }
@@ -162,7 +163,7 @@ impl ReplicaLoop {
                 self.handle(Event::SnapshotSaved(self.snapshot(durable.position())));
             }
             MessageFromProtocol::Installed { position, tree } => {
-                info!(zxid = format_args!("{:x}", position.zxid()), "the leader's snapshot is in force");
+                info!(zxid = format_args!("{:x}", position.zxid()), "installed the leader's snapshot");
                 self.orders.lost();
                 self.core.installs.update(|installs| installs + 1);
                 self.handle(Event::Installed { snapshot: self.snapshot(position), machine: tree });
@@ -173,7 +174,7 @@ impl ReplicaLoop {
             }
             MessageFromProtocol::Restoring => self.core.replica.borrow_mut().end(&mut self.effects),
             MessageFromProtocol::Restored { replica, tell } => {
-                // The old replica's clients are let go while its tree is still there.
+                // Disconnect the old replica's clients while its tree still exists.
                 self.carry_out()?;
                 self.clients.settle();
                 let old = self.core.replica.replace(*replica);
@@ -187,7 +188,7 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// Gives the replica an event, and before it what the leader is to hear of clients first.
+    /// Passes an event to the replica, preceded by any session activity that the leader must see first.
     fn handle(&mut self, event: Event) {
         let role = self.core.replica.borrow().status().role;
         if wants_signs_of_life(&event, role) {
@@ -208,7 +209,7 @@ impl ReplicaLoop {
     }
 
     fn snapshot(&self, position: Position) -> Snapshot {
-        // As the replica names the one that it takes: it knows nothing of `reconfig`.
+        // Use the replica's own snapshot metadata, because the replica is unaware of `reconfig`.
         Snapshot { position, ..self.core.replica.borrow().standing() }
     }
 
@@ -234,7 +235,7 @@ impl ReplicaLoop {
             match effect {
                 Effect::Command(command) => {
                     if let ProtocolCommand::CloseLink { peer, reason, .. } = &command {
-                        let text = format!("closes the connection to {peer} to keep its clients' writes in order: {reason}");
+                        let text = format!("is closing the connection to {peer} to preserve the order of client writes: {reason}");
                         warn!("{text}");
                         self.journal.record_throttled(journal::Event::ConnectionClosed { peer: peer.0.to_string() }, &text);
                     }
@@ -249,7 +250,7 @@ impl ReplicaLoop {
                 }
                 Effect::HeardOfSession(note) => self.clients.tell(|connections| connections.on_session(note)),
                 Effect::Serving(serving) => self.serve(serving)?,
-                // The protocol reads the list of servers from the log itself.
+                // The protocol reads the membership from the log itself.
                 Effect::Reconfigured(_) => {}
                 Effect::Stop(why) => return Err(FatalError::Data(why)),
             }
@@ -278,7 +279,8 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// `/zookeeper/config` has the list in force. Where no transaction says so, each server writes it by itself (`QuorumPeer.processReconfig`).
+    /// Updates `/zookeeper/config` to the active membership. If no transaction does so, each server writes it locally
+    /// (`QuorumPeer.processReconfig`).
     fn show_list(&self) {
         let list = self.core.servers();
         let version = Position::from_zxid(list.version);
@@ -295,7 +297,7 @@ impl ReplicaLoop {
         }
     }
 
-    // A loop that is gone has said why, or is about to.
+    // If the protocol loop has exited, it reports the error itself.
     fn tell_protocol(&self, message: MessageFromReplica) {
         let _ = self.protocol.send(message);
     }

@@ -1,16 +1,17 @@
-//! The state shared by the replica's loop and the clients' side.
+//! The state shared by the replica loop and the client side.
 //!
-//! One thread of a server has the replica and the clients' connections, if not their sockets. So the two share a [`ReplicaThreadState`] in an
-//! `Rc`, without a lock. Between two *turns* the clients' side may look at everything; whatever it wants done it leaves here, and the next
-//! turn takes it:
+//! The replica and the client connections (though not always their sockets) live on one thread, so they share a
+//! [`ReplicaThreadState`] through an `Rc` without locking. Between loop iterations, the client side may read any state and queue
+//! commands for the next iteration:
 //!
 //! ```text
-//!   clients:  ask, hand_over           ──▶ SharedServerState (queues) ──▶ turn: replica, effects in order
-//!             tree, status, learners … ◀── SharedServerState (reads)       │
-//!             what came of it          ◀───────────────────────────────────┘   (zookeeper_member::turn)
+//!   clients:  submit, transfer_leadership ──▶ ReplicaThreadState (queues) ──▶ iteration: replica, effects in order
+//!             tree, status, learners …    ◀── ReplicaThreadState (reads)       │
+//!             results                     ◀────────────────────────────────────┘
 //! ```
 //!
-//! What was left during one go of the runtime makes one turn: its writes are proposed together, its questions confirmed together.
+//! All commands queued during one pass of the runtime form one iteration, which batches their write proposals and read
+//! confirmations.
 
 use crate::config::Config;
 use crate::disk::UploadedSnapshotImporter;
@@ -34,7 +35,6 @@ use tokio::sync::oneshot;
 use zookeeper_member::{Outcome, QueuedReplicaRequests};
 use zookeeper_wire::config::Ensemble;
 
-/// The state shared by the replica's loop and the clients' side.
 pub(crate) struct ReplicaThreadState {
     config: Rc<Config>,
     clock: Clock,
@@ -42,26 +42,24 @@ pub(crate) struct ReplicaThreadState {
     asked: RefCell<CommandsFromClients>,
     waker: Cell<Option<Waker>>,
     next_token: Cell<u64>,
-    /// What the protocol's loop shows.
+    /// The status shared with the protocol loop.
     pub(crate) shared: Arc<SharedStatus>,
     pub(super) serving: Cell<bool>,
-    /// Of what is to go on for as long as the server lives.
+    /// Detects panics in tasks that must run for the server's lifetime.
     pub(crate) panic_watch: PanicWatch,
-    /// Who led in the last minutes.
+    /// The leaders of the last few minutes.
     pub(crate) reigns: RefCell<LeaderHistory>,
-    /// Snapshots that operators bring.
     pub(crate) uploads: UploadedSnapshotImporter,
-    /// How often a leader's snapshot took the place of this server's data.
+    /// Number of snapshots installed from a leader.
     pub(crate) installs: Cell<u64>,
 }
 
-/// Commands queued by the client side for the next turn.
+/// Commands queued by the client side for the next iteration.
 #[derive(Default)]
 pub(crate) struct CommandsFromClients {
     pub(crate) requests: QueuedReplicaRequests,
     pub(crate) hand_over: Vec<(RequestToken, oneshot::Sender<Outcome>)>,
     pub(crate) orders: Vec<AdminRequest>,
-    /// To be written down.
     pub(crate) news: Vec<(journal::Event, &'static str)>,
 }
 
@@ -71,31 +69,25 @@ impl CommandsFromClients {
     }
 }
 
-/// A server's mode, as `srvr` names it.
+/// The server mode, as reported by `srvr`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Mode {
-    /// It looks for a leader, or for its way to one: it serves nobody.
+    /// Electing or connecting to a leader, and not serving.
     Looking,
-    /// It leads.
     Leader,
-    /// It follows.
     Follower,
-    /// It follows and is never counted.
+    /// A non-voting follower.
     Observer,
-    /// It is alone.
     Standalone,
 }
 
 /// A learner that is connected to this leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Learner {
-    /// Who.
     pub(crate) id: NodeId,
-    /// From where.
     pub(crate) address: SocketAddr,
-    /// It is an observer.
     pub(crate) observer: bool,
-    /// It has this leader's history, and was heard from within the limit.
+    /// The learner has the leader's history and has responded within the timeout.
     pub(crate) synced: bool,
 }
 
@@ -123,12 +115,12 @@ impl ReplicaThreadState {
         })
     }
 
-    /// Why the protocol did what it did last, oldest first.
+    /// The protocol's recent decisions, oldest first.
     pub(crate) fn decisions(&self) -> VecDeque<StatusEvent> {
         lock(&self.shared.decisions).clone()
     }
 
-    /// What both loops count. The protocol's loop waits while this is held.
+    /// The counters of both loops. Holding the guard blocks the protocol loop.
     pub(crate) fn metrics(&self) -> MutexGuard<'_, MemberCounters> {
         lock(&self.shared.metrics)
     }
@@ -138,28 +130,28 @@ impl ReplicaThreadState {
         &self.config
     }
 
-    /// The current list of servers: the configured one, or the result of reconfigs in the log.
+    /// The current membership: the configured one, or the result of reconfigs in the log.
     pub(crate) fn servers(&self) -> Arc<Ensemble> {
         self.shared.servers()
     }
 
-    /// This server's clock, which the replica goes by.
+    /// The clock that drives the replica.
     pub(crate) fn clock(&self) -> Clock {
         self.clock
     }
 
-    /// The tree as it was when the last turn had settled. Not to be held across an `await`.
+    /// The tree as of the end of the last iteration. Do not hold it across an `await`.
     pub(crate) fn tree(&self) -> Ref<'_, Tree> {
         Ref::map(self.replica.borrow(), Replica::machine)
     }
 
-    /// Clients want this of the replica.
+    /// Queues client requests for the replica.
     pub(crate) fn ask(&self, requests: QueuedReplicaRequests) {
         self.asked.borrow_mut().requests.append(requests);
         self.wake();
     }
 
-    /// Wants this written into the journal.
+    /// Queues a journal entry.
     pub(crate) fn record(&self, event: journal::Event, text: &'static str) {
         self.asked.borrow_mut().news.push((event, text));
         self.wake();
@@ -168,14 +160,13 @@ impl ReplicaThreadState {
     /// Requests a leadership transfer to the most up-to-date member.
     pub(crate) fn hand_over(&self) -> oneshot::Receiver<Outcome> {
         let (tell, told) = oneshot::channel();
-        // Those of clients count from below.
+        // Count down, because client tokens count up.
         let token = RequestToken(self.next_token.replace(self.next_token.get() - 1));
         self.asked.borrow_mut().hand_over.push((token, tell));
         self.wake();
         told
     }
 
-    /// An operator wants this.
     pub(crate) fn order(&self, order: AdminRequest) {
         self.asked.borrow_mut().orders.push(order);
         self.wake();
@@ -190,7 +181,7 @@ impl ReplicaThreadState {
     pub(crate) fn status(&self) -> replica::Status {
         let mut status = self.replica.borrow().status();
         if matches!(status.role, Role::Learner { leader: Some(_) }) {
-            // The replica of an observer takes its master for the leader.
+            // An observer's replica treats its master as the leader.
             status.leader = lock(&self.shared.protocol).leader;
         }
         status
@@ -201,7 +192,6 @@ impl ReplicaThreadState {
         zookeeper_member::last_told(&self.status(), self.config.is_standalone(), self.serving())
     }
 
-    /// What this server is.
     pub(crate) fn mode(&self) -> Mode {
         match self.status().role {
             _ if !self.serving() => Mode::Looking,
@@ -213,7 +203,7 @@ impl ReplicaThreadState {
         }
     }
 
-    /// Who is connected to this leader, or to this follower as an observer.
+    /// The learners of this leader, or the observers of this follower.
     pub(crate) fn learners(&self) -> Vec<Learner> {
         let protocol = self.protocol();
         let learners = protocol.learners.iter().filter_map(|&(id, learner)| {
@@ -223,17 +213,17 @@ impl ReplicaThreadState {
         learners.collect()
     }
 
-    /// So many bytes were read from the link to a learner or to the leader.
+    /// Bytes received on the quorum link to `peer`.
     pub(crate) fn heard(&self, peer: NodeId) -> u64 {
         lock(&self.shared.protocol).link(peer).map_or(0, |link| link.heard)
     }
 
-    /// The protocol at the end of its last turn.
+    /// The protocol's status as of its last iteration.
     pub(crate) fn protocol(&self) -> ProtocolStatus {
         self.shared.protocol()
     }
 
-    /// What was asked for since the last turn.
+    /// Takes the commands queued since the last iteration.
     pub(crate) fn poll_asked(&self, cx: &mut Context<'_>) -> Poll<CommandsFromClients> {
         let asked = self.asked.take();
         if !asked.is_empty() {

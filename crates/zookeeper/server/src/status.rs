@@ -1,7 +1,7 @@
-//! The status that both loops share, for clients' commands, the AdminServer and metrics.
+//! The status shared by both loops, for client commands, the AdminServer and metrics.
 //!
-//! The protocol's loop updates its part before it sends the reports of a turn. So that part is never older than what the replica knows. No lock
-//! here is held while another one is taken.
+//! The protocol loop updates its part before it sends an iteration's reports, so that part is never older than the replica's
+//! state. These locks are never nested.
 
 mod links;
 mod mutex;
@@ -23,27 +23,23 @@ use zab::LearnerStatus;
 use znodes::EnsembleState;
 use zookeeper_wire::config::Ensemble;
 
-/// The status that both loops of a server share.
 #[derive(Default)]
 pub(crate) struct SharedStatus {
     pub(crate) protocol: Mutex<ProtocolStatus>,
-    /// The list of servers in force.
+    /// The active membership.
     pub(crate) servers: Mutex<Arc<Ensemble>>,
-    /// What a leader's tree needs to prepare a `reconfig`.
+    /// The state that the leader's tree needs to prepare a `reconfig`.
     pub(crate) ensemble: Mutex<Option<EnsembleState>>,
     pub(crate) metrics: Mutex<MemberCounters>,
     /// The latest decisions, oldest first.
     pub(crate) decisions: Mutex<VecDeque<StatusEvent>>,
-    /// What stands between this server and the others.
     pub(crate) links: LinkStates,
-    /// What the other servers are.
     pub(crate) peer_infos: PeerImplementationTable,
-    /// An operator's snapshot is on its way into force.
+    /// Whether a restore is in progress.
     pub(crate) is_restoring: AtomicBool,
 }
 
 impl SharedStatus {
-    /// For a server that starts.
     pub(crate) fn new(servers: Ensemble, protocol: &Protocol) -> SharedStatus {
         let status = SharedStatus { servers: Mutex::new(Arc::new(servers)), ..SharedStatus::default() };
         lock(&status.protocol).update(protocol);
@@ -55,13 +51,13 @@ impl SharedStatus {
         lock(&self.protocol).clone()
     }
 
-    /// The current list of servers: the configured one, or the result of reconfigs in the log.
+    /// The current membership: the configured one, or the result of reconfigs in the log.
     pub(crate) fn servers(&self) -> Arc<Ensemble> {
         lock(&self.servers).clone()
     }
 }
 
-/// The protocol at the end of its last turn. See [`zab::Zab`] for the methods of the same name.
+/// The protocol's status as of its last iteration. The fields mirror the methods of [`zab::Zab`].
 #[derive(Clone, Default)]
 pub(crate) struct ProtocolStatus {
     pub(crate) leader: Option<NodeId>,
@@ -74,7 +70,7 @@ pub(crate) struct ProtocolStatus {
     pub(crate) writes_since: Option<Instant>,
     pub(crate) is_observer_master: bool,
     pub(crate) serves_read_only: bool,
-    /// More than one list of servers counts.
+    /// Whether more than one membership counts toward quorums.
     pub(crate) is_list_changing: bool,
     pub(crate) has_vote: bool,
     pub(crate) voters: BTreeSet<NodeId>,
@@ -84,7 +80,7 @@ pub(crate) struct ProtocolStatus {
 }
 
 impl ProtocolStatus {
-    /// Takes all from the protocol, without allocating.
+    /// Copies the protocol's state, reusing allocations.
     pub(crate) fn update(&mut self, protocol: &Protocol) {
         let configuration = protocol.configuration();
         (self.leader, self.established) = (protocol.leader(), protocol.established());
@@ -102,7 +98,7 @@ impl ProtocolStatus {
         self.learners.extend(protocol.learners().chain(protocol.observers()));
     }
 
-    /// How many proposals of this leader come after `committed`.
+    /// Number of this leader's proposals after `committed`.
     pub(crate) fn outstanding(&self, committed: Position) -> u64 {
         match self.established {
             Some(epoch) if self.last.epoch == epoch => {
@@ -112,45 +108,46 @@ impl ProtocolStatus {
         }
     }
 
-    /// The link of the quorum port to a peer, if there is one.
+    /// Statistics of the quorum link to `peer`, if connected.
     pub(crate) fn link(&self, peer: NodeId) -> Option<&LinkReceivedAndUnsent> {
         self.traffic.iter().find(|link| link.peer == peer)
     }
 }
 
 impl SharedStatus {
-    /// All other servers: those on the list, and any other learners of this server.
+    /// All other members, plus this leader's learners.
     pub(crate) fn others(&self, me: NodeId) -> Vec<NodeId> {
         let (servers, protocol) = (self.servers(), self.protocol());
         let learners = protocol.learners.iter().filter(|_| !protocol.is_observer_master).map(|&(id, _)| id);
         servers.servers.keys().copied().chain(learners).filter(|&id| id != me).collect()
     }
 
-    /// Whether nothing is known that forbids a restore here. Otherwise: what to do.
+    /// Fails if anything known so far rules out a restore on this server. The error includes the remedy.
     pub(crate) fn may_begin_restore(&self, me: NodeId) -> Result<(), String> {
         if let Some(id) = self.others(me).into_iter().find(|&id| self.peer_infos.is_quorate(id) == Some(false)) {
             return Err(format!(
-                "server {} is a Java server or an older Quorate, and beside those a restore could leave servers with different trees: replace \
-                 it first, or stop all servers and give each a copy of one data folder",
+                "server {} runs Java ZooKeeper or an older Quorate, so a restore could leave servers with different trees: \
+                 replace it first, or stop all servers and copy the same data directory to each",
                 id.0
             ));
         }
         let protocol = self.protocol();
         if protocol.is_list_changing {
-            return Err("the list of servers is being changed: finish that first".to_owned());
+            return Err("a membership change is in progress: complete it first".to_owned());
         }
         if !protocol.has_vote {
-            return Err("this server has no vote: restore at one that has, and this one gets the data from there".to_owned());
+            return Err("this server is not a voter: run the restore on a voter, which replicates the data to this server".to_owned());
         }
         Ok(())
     }
 
-    /// Whether all is known that allows it. A leader hears of every server that runs.
+    /// Also requires every peer to be known to run Quorate. A leader receives notifications from all running servers.
     pub(crate) fn may_restore(&self, me: NodeId) -> Result<(), String> {
         self.may_begin_restore(me)?;
         match self.others(me).into_iter().find(|&id| self.peer_infos.is_quorate(id).is_none()) {
             Some(NodeId(id)) => Err(format!(
-                "server {id} was not heard since this one started, and may be a Java server: start it, or take it off the list of servers"
+                "server {id} has not been seen since this server started and may run Java ZooKeeper: start it, or remove it \
+                 from the membership"
             )),
             None => Ok(()),
         }

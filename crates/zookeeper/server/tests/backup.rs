@@ -1,4 +1,4 @@
-//! The admin commands that hand out and replace everything.
+//! The `snapshot` and `restore` admin commands.
 
 use crate::support::standalone::{Client, Standalone, ask};
 use std::time::Duration;
@@ -32,7 +32,7 @@ fn a_snapshot_is_for_those_who_say_who_they_are_and_may_do_everything() {
     let acl = vec![Acl { permissions: Permissions::READ, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
     let mut client = Client::new(server.clients);
     client.send(&RequestWithHeader::write(1, WriteOp::SetAcl { path: "/".to_owned(), acl, version: -1 }));
-    client.frame().expect("an answer");
+    client.frame().expect("read reply");
     assert!(say(&server, "GET", "snapshot", SOMEBODY, "").starts_with("HTTP/1.1 403"));
     assert!(say(&server, "POST", "restore", SOMEBODY, "").starts_with("HTTP/1.1 403"));
 }
@@ -46,7 +46,7 @@ fn what_is_no_snapshot_replaces_nothing() {
         assert!(answer.starts_with("HTTP/1.1 500") && answer.contains("the head of a snapshot"), "{answer}");
     }
     client.send(&RequestWithHeader::write(1, WriteOp::Delete { path: "/nothing".to_owned(), version: -1 }));
-    client.frame().expect("the client was not let go");
+    client.frame().expect("client is still connected");
 }
 
 #[test]

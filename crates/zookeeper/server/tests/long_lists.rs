@@ -1,4 +1,4 @@
-//! What a ZooKeeper server tells page by page, since it is too much for one moment.
+//! Paged listings of watches and ephemeral nodes.
 
 use crate::support::standalone::{Client, Standalone, ask};
 use serde_json::{Value, json};
@@ -8,26 +8,26 @@ use std::time::{Duration, Instant};
 use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
 use zookeeper_wire::client::RequestWithHeader;
 
-/// Several pages.
+/// Enough nodes to fill several pages.
 const MANY: i32 = 5_000;
 
 fn server() -> Standalone {
     Standalone::start(|config| config.words = vec!["*".to_owned()])
 }
 
-/// Watches these, which need not be there.
+/// Sets watches on `paths`, which need not exist.
 fn watch(client: &mut Client, paths: impl Iterator<Item = String>) {
     for (xid, path) in (1..).zip(paths) {
         client.send(&RequestWithHeader::read(xid, QueryOp::Exists { path }, true));
-        client.frame().expect("an answer");
+        client.frame().expect("read reply");
     }
 }
 
 fn command(server: &Standalone, name: &str) -> Value {
-    // In one piece, as HTTP was once.
+    // HTTP/1.0 avoids chunked encoding.
     let answer = ask(server.admin, format!("GET /commands/{name} HTTP/1.0\r\n\r\n").as_bytes());
-    let (_, body) = answer.split_once("\r\n\r\n").expect("head and body");
-    serde_json::from_str(body).expect("JSON")
+    let (_, body) = answer.split_once("\r\n\r\n").expect("response has headers and a body");
+    serde_json::from_str(body).expect("valid JSON")
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn long_lists_are_whole() {
             WriteOp::Create { path: path.clone(), data: None, acl: acl.clone(), mode, op: 1 },
         ));
     }
-    paths.iter().for_each(|_| drop(client.frame().expect("it was created")));
+    paths.iter().for_each(|_| drop(client.frame().expect("read create reply")));
     watch(&mut client, paths.iter().cloned());
 
     let session = client.session;
@@ -70,19 +70,19 @@ fn no_page_is_made_before_the_last_was_read() {
     let server = server();
     let mut client = Client::new(server.clients);
     watch(&mut client, (0..PATHS).map(|number| format!("/{number:0LENGTH$}")));
-    let mut reader = TcpStream::connect(server.clients).expect("somebody listens");
-    reader.write_all(b"wchp").expect("somebody hears");
+    let mut reader = TcpStream::connect(server.clients).expect("connect");
+    reader.write_all(b"wchp").expect("send command");
     let mut first = [0];
-    reader.read_exact(&mut first).expect("it begins");
+    reader.read_exact(&mut first).expect("read first byte");
 
-    // Who leaves meanwhile is not in the rest.
+    // Later pages omit the watches of a client that has disconnected.
     drop(client);
     let deadline = Instant::now() + Duration::from_secs(20);
     while server.word("wchs") != "0 connections watching 0 paths\nTotal watches:0\n" {
-        assert!(Instant::now() < deadline, "the watches of who is gone go");
+        assert!(Instant::now() < deadline, "watches of the disconnected client were not removed");
         std::thread::sleep(Duration::from_millis(10));
     }
     let mut rest = Vec::new();
-    reader.read_to_end(&mut rest).expect("it ends");
+    reader.read_to_end(&mut rest).expect("read to EOF");
     assert!(rest.ends_with(b"\n\n") && rest.len() < PATHS * LENGTH, "{} bytes", rest.len());
 }

@@ -1,4 +1,4 @@
-//! Old snapshots and logs go when `autopurge` says so.
+//! `autopurge` removes old snapshots and transaction logs.
 
 use crate::support::standalone::{Client, Standalone};
 use std::fs::read_dir;
@@ -9,23 +9,23 @@ use zookeeper_wire::client::RequestWithHeader;
 use zookeeper_wire::opcode;
 
 fn count(folder: &TempDir, kind: &str) -> usize {
-    let files = read_dir(folder.path().join("version-2")).expect("its data").flatten();
+    let files = read_dir(folder.path().join("version-2")).expect("list data directory").flatten();
     files.filter(|file| file.file_name().to_string_lossy().starts_with(kind)).count()
 }
 
 fn wait(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition() {
-        assert!(Instant::now() < deadline, "waited for {what}");
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
-/// Writes until there are more than `many` snapshots.
+/// Writes until there are more than `threshold` snapshots.
 fn write(server: &Standalone, folder: &TempDir, many: usize) {
     let mut client = Client::new(server.clients);
     let mut xid = 0;
-    wait("many snapshots", || {
+    wait("enough snapshots", || {
         xid += 1;
         let mode = CreateMode::Persistent { sequential: true };
         let acl = znodes::Acl {
@@ -36,14 +36,14 @@ fn write(server: &Standalone, folder: &TempDir, many: usize) {
             xid,
             WriteOp::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE },
         ));
-        client.frame().expect("an answer");
+        client.frame().expect("read reply");
         count(folder, "snapshot.") > many
     });
 }
 
 #[test]
 fn old_files_go_at_the_start_and_whenever_the_interval_has_passed_and_not_before() {
-    let folder = tempdir().expect("a temporary folder");
+    let folder = tempdir().expect("create temp dir");
     let serve = |interval| {
         Standalone::start(|config| {
             (config.data_dir, config.data_log_dir) = (folder.path().to_owned(), folder.path().to_owned());
@@ -53,13 +53,13 @@ fn old_files_go_at_the_start_and_whenever_the_interval_has_passed_and_not_before
     write(&serve(None), &folder, 8);
 
     let server = serve(Some(Duration::from_secs(3600)));
-    wait("old snapshots to go", || count(&folder, "snapshot.") == 3);
-    wait("their logs to go", || count(&folder, "log.") <= 4);
+    wait("old snapshots to be purged", || count(&folder, "snapshot.") == 3);
+    wait("old logs to be purged", || count(&folder, "log.") <= 4);
     write(&server, &folder, 8);
     drop(server);
 
     let server = serve(Some(Duration::from_millis(50)));
-    wait("old snapshots to go at once", || count(&folder, "snapshot.") == 3);
+    wait("the purge at startup", || count(&folder, "snapshot.") == 3);
     write(&server, &folder, 3);
-    wait("old snapshots to go again", || count(&folder, "snapshot.") == 3);
+    wait("the periodic purge", || count(&folder, "snapshot.") == 3);
 }

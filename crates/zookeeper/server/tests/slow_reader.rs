@@ -1,4 +1,4 @@
-//! Clients of a ZooKeeper server that do not read what they are told, over real sockets.
+//! Clients that are slow to read their replies, over real sockets.
 
 use crate::support::standalone::{Client, Standalone};
 use bytes::Bytes;
@@ -21,15 +21,15 @@ fn read_late(threads: NonZeroUsize) {
     let mode = CreateMode::Persistent { sequential: false };
     let create = WriteOp::Create { path: "/big".to_owned(), data: Some(Bytes::from(vec![7; DATA])), acl, mode, op: 1 };
     late.send(&RequestWithHeader::write(1, create));
-    late.frame().expect("it was created");
+    late.frame().expect("read create reply");
 
     let read = |xid| RequestWithHeader::read(xid, QueryOp::GetData { path: "/big".to_owned() }, false);
     (0..READS).for_each(|xid| late.send(&read(xid)));
     let mut other = Client::new(server.clients);
     other.send(&read(1));
-    assert!(other.frame().is_some_and(|frame| frame.len() > DATA), "others are served meanwhile");
+    assert!(other.frame().is_some_and(|frame| frame.len() > DATA), "other clients are still served");
     for xid in 0..READS {
-        let frame = late.frame().unwrap_or_else(|| panic!("reply {xid} never came"));
+        let frame = late.frame().unwrap_or_else(|| panic!("missing reply {xid}"));
         assert_eq!(frame[..4], xid.to_be_bytes());
         assert!(frame.len() > DATA);
     }

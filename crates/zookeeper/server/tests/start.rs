@@ -1,4 +1,4 @@
-//! A ZooKeeper server that is busy with its data folder is nobody whom others wait for, neither servers nor clients.
+//! Neither peers nor clients wait for a server that is still loading its data.
 
 use crate::support::{block_on, free_port};
 use consensus::NodeId;
@@ -14,7 +14,7 @@ const LENGTH: i32 = 2_000_000_000;
 
 #[test]
 fn nobody_is_let_in_who_would_have_to_wait_for_the_log() {
-    let folder = tempdir().expect("a temporary folder");
+    let folder = tempdir().expect("create temp dir");
     let [quorum_port, election_port, client_port] = [(); 3].map(|()| free_port());
     let mut config = Config::new(folder.path());
     config.client_address = Some((Ipv4Addr::LOCALHOST, client_port).into());
@@ -23,21 +23,21 @@ fn nobody_is_let_in_who_would_have_to_wait_for_the_log() {
         let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port }];
         config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
     }
-    // Snapshots that take long to read, and turn out to be none: a node has two gigabytes of zeros, which take no room on the disk.
+    // Invalid snapshots that are slow to read: sparse files in which one node has 2 GB of zeros.
     let data = folder.path().join("version-2");
-    std::fs::create_dir(&data).expect("a folder");
-    let mut snapshot = File::create(data.join("snapshot.100000001")).expect("a file");
-    snapshot.write_all(&[&b"ZKSN\0\0\0\x02"[..], &[0xff; 8], &[0; 12], &LENGTH.to_be_bytes()].concat()).expect("its beginning");
-    snapshot.set_len(LENGTH as u64).expect("a hole");
+    std::fs::create_dir(&data).expect("create directory");
+    let mut snapshot = File::create(data.join("snapshot.100000001")).expect("create snapshot");
+    snapshot.write_all(&[&b"ZKSN\0\0\0\x02"[..], &[0xff; 8], &[0; 12], &LENGTH.to_be_bytes()].concat()).expect("write snapshot header");
+    snapshot.set_len(LENGTH as u64).expect("extend sparse file");
     for number in 2..=9 {
         std::fs::hard_link(data.join("snapshot.100000001"), data.join(format!("snapshot.10000000{number}")))
-            .expect("the same again");
+            .expect("create hard link");
     }
 
     let thread = std::thread::spawn(move || block_on(zookeeper_server::Server::start(config)));
     let deadline = Instant::now() + Duration::from_secs(20);
     while TcpStream::connect((Ipv4Addr::LOCALHOST, quorum_port)).is_err() {
-        assert!(Instant::now() < deadline, "it does not start");
+        assert!(Instant::now() < deadline, "timed out waiting for the quorum port");
         std::thread::sleep(Duration::from_millis(10));
     }
     for port in [election_port, client_port] {
@@ -45,6 +45,6 @@ fn nobody_is_let_in_who_would_have_to_wait_for_the_log() {
         assert_eq!(refused.err(), Some(ErrorKind::ConnectionRefused));
     }
 
-    snapshot.set_len(0).expect("it is short again");
+    snapshot.set_len(0).expect("truncate snapshot");
     assert!(thread.join().expect("the server did not panic").is_err());
 }

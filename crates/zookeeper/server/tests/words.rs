@@ -1,4 +1,4 @@
-//! What a ZooKeeper server tells of itself: four-letter words, the AdminServer's commands, metrics.
+//! Four-letter words, AdminServer commands and metrics.
 
 use crate::support::standalone::{Standalone, ask};
 use std::io::{Read, Write};
@@ -9,18 +9,18 @@ use std::time::{Duration, Instant};
 fn who_was_told_goodbye_and_stays_takes_the_place_of_another() {
     const PLACES: usize = 8;
     let server = Standalone::start(|config| config.max_client_connections = PLACES as u32);
-    // A connection that is told something and then stays, or none, if there was no room.
+    // Sends `srvr` and keeps the socket open. Returns `None` if the connection limit is reached.
     let visit = || {
-        let mut stream = TcpStream::connect(server.clients).expect("somebody listens");
+        let mut stream = TcpStream::connect(server.clients).expect("connect");
         let mut told = String::new();
         let heard = stream.write_all(b"srvr").and_then(|()| stream.read_to_string(&mut told));
         heard.is_ok_and(|length| length > 0).then_some(stream)
     };
-    // They stay for a second at most: a slow machine may need more than one attempt.
+    // Sockets linger for at most a second, so a slow machine may need several attempts.
     assert!((0..20).any(|_| (0..=PLACES).map(|_| visit()).collect::<Vec<_>>().last().is_some_and(Option::is_none)));
     let deadline = Instant::now() + Duration::from_secs(20);
     while visit().is_none() {
-        assert!(Instant::now() < deadline, "a place is free once its client is gone");
+        assert!(Instant::now() < deadline, "connection slot was not released");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -44,12 +44,12 @@ fn words_are_answered_if_they_are_allowed() {
     assert_eq!(stat[1], "Clients:");
     assert!(stat.contains(&"Node count: 5".to_owned()), "{stat:?}");
     for key in ["clientPort=", "dataDir=", "tickTime=3000", "minSessionTimeout=6000", "serverId=0"] {
-        assert!(lines("conf").iter().any(|line| line.starts_with(key)), "conf says nothing of {key}");
+        assert!(lines("conf").iter().any(|line| line.starts_with(key)), "conf is missing {key}");
     }
     for key in
         ["zk_version\t3.9.3-", "zk_server_state\tstandalone", "zk_znode_count\t5", "zk_avg_latency\t", "zk_cnt_fsynctime\t"]
     {
-        assert!(lines("mntr").iter().any(|line| line.starts_with(key)), "mntr says nothing of {key}");
+        assert!(lines("mntr").iter().any(|line| line.starts_with(key)), "mntr is missing {key}");
     }
     for word in ["cons", "dump", "dirs", "envi", "wchc", "wchp"] {
         assert!(!server.word(word).is_empty(), "{word}");
@@ -69,7 +69,7 @@ fn the_admin_server_answers_every_command() {
     for name in names.into_iter().filter(|name| !matches!(*name, "snapshot" | "restore")) {
         let answer = Standalone::get(server.admin, &format!("/commands/{name}"));
         assert!(answer.starts_with("HTTP/1.1 200"), "{name}: {answer}");
-        let (_, body) = answer.split_once("\r\n\r\n").expect("head and body");
+        let (_, body) = answer.split_once("\r\n\r\n").expect("response has headers and a body");
         let said: serde_json::Value = serde_json::from_str(body).unwrap_or_else(|error| panic!("{name}: {error} in {body}"));
         assert_eq!(said["command"], *name);
         let refuses = matches!(name, "leader" | "set_trace_mask");
@@ -77,7 +77,7 @@ fn the_admin_server_answers_every_command() {
     }
     assert!(
         Standalone::get(server.admin, "/commands/stat").contains("\"node_count\" : 5"),
-        "the short names do, too, written as by Java"
+        "aliases work and use Java's JSON formatting"
     );
     assert!(Standalone::get(server.admin, "/commands/snapshot").starts_with("HTTP/1.1 401"));
     for (port, path) in [(server.admin, "/commands/ruok"), (server.metrics, "/metrics")] {
@@ -97,5 +97,5 @@ fn prometheus_reads_what_mntr_says() {
     {
         assert!(metrics.contains(line), "{line:?} is not in {metrics}");
     }
-    assert!(Standalone::get(server.metrics, "/commands").starts_with("HTTP/1.1 404"), "that is another port's");
+    assert!(Standalone::get(server.metrics, "/commands").starts_with("HTTP/1.1 404"), "the metrics port does not serve commands");
 }

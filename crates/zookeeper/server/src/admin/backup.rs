@@ -24,17 +24,16 @@ use tokio::time::timeout;
 use tracing::warn;
 use znodes::{Id, OpResponse as Found, Permissions, QueryOp};
 
-/// For so long the rest of an upload is read that was refused.
+/// Maximum time spent draining the body of a rejected upload.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// Either `snapshot` or `restore`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum BackupCommand {
     Snapshot,
     Restore,
 }
 
-/// Both, with their names and how they are asked for.
+/// Each command with its names and HTTP method.
 const COMMANDS: [(BackupCommand, [&str; 2], Method); 2] =
     [(BackupCommand::Snapshot, ["snapshot", "snap"], Method::GET), (BackupCommand::Restore, ["restore", "rest"], Method::POST)];
 
@@ -45,13 +44,13 @@ pub(super) struct LastRuns {
     restore: Cell<Option<Instant>>,
 }
 
-/// The names under which they are listed.
+/// The primary names, as listed by `/commands`.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     COMMANDS.iter().map(|(_, names, _)| names[0])
 }
 
 impl BackupCommand {
-    /// The one that a request asks for.
+    /// Returns the command that `request` invokes, if any.
     pub(super) fn of<B>(clients: &Clients, request: &Request<B>) -> Option<BackupCommand> {
         let name = command_name(clients, request.uri().path())?;
         let asked = COMMANDS.iter().find(|(_, names, method)| names.contains(&name) && method == request.method());
@@ -75,7 +74,7 @@ impl BackupCommand {
         let (own, last) = (clients.clone(), last.clone());
         spawn_local(clients.core().panic_watch.task(async move {
             let (head, mut body) = request.into_parts();
-            // A restore at another server may have ended a moment ago.
+            // A restore through another server may have just finished, so wait up to a tick for this one to serve again.
             until(own.core().config().tick, || self == BackupCommand::Snapshot || own.core().serving()).await;
             let done = match self.check(&own, &head.headers, from).and_then(|()| self.check_rate_limit(&own, &last)) {
                 Err(refusal) => Err(refusal),
@@ -83,20 +82,20 @@ impl BackupCommand {
                 Ok(()) => restore(&own, &mut body, &last).await,
             };
             if done.is_err() && !head.headers.contains_key(EXPECT) {
-                // Many clients read no answer before they have sent everything.
+                // Many clients send the whole body before they read the response.
                 let _ = timeout(LINGER, async { while let Some(Ok(_)) = body.frame().await {} }).await;
             }
             let _ = tell.send(done);
         }));
-        told.await.unwrap_or_else(|_| Err(failed("this server stops"))).unwrap_or_else(|(status, why)| {
-            warn!(%from, status = status.as_u16(), "the command {} was not carried out: {why}", self.name());
-            // Before the login, Java names the command as the client sent it.
+        told.await.unwrap_or_else(|_| Err(failed("server is shutting down"))).unwrap_or_else(|(status, why)| {
+            warn!(%from, status = status.as_u16(), "admin command {} failed: {why}", self.name());
+            // Until the caller is authorized, Java echoes the command name as it was sent.
             let is_let_in = ![StatusCode::OK, StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
             text_of(clients, status, "application/json", page(if is_let_in { self.name() } else { &asked }, Err(why)))
         })
     }
 
-    /// Whether it may be carried out, in Java's order (`Commands.runCommand`).
+    /// Checks the preconditions in the same order as Java (`Commands.runCommand`).
     fn check(self, clients: &Clients, headers: &HeaderMap, from: SocketAddr) -> Result<(), Refusal> {
         let refuse = |status, why: &str| Err((status, why.to_owned()));
         if !clients.core().serving() {
@@ -114,21 +113,21 @@ impl BackupCommand {
         }
         let config = clients.core().config();
         if !(if self == BackupCommand::Snapshot { config.admin_snapshot } else { config.admin_restore }) {
-            return Err(unavailable(format!("admin.{}.enabled=false in zoo.cfg", self.name())));
+            return Err(unavailable(format!("command is disabled: admin.{}.enabled=false in zoo.cfg", self.name())));
         }
         Ok(())
     }
 
-    /// Each runs once in an interval (Java: `RateLimiter.allow`), and one restore at a time.
+    /// Allows each command once per interval (Java: `RateLimiter.allow`), and one restore at a time.
     fn check_rate_limit(self, clients: &Clients, last: &LastRuns) -> Result<(), Refusal> {
         let (core, restores) = (clients.core(), self == BackupCommand::Restore);
         let (last, interval) = (if restores { &last.restore } else { &last.snapshot }, core.config().admin_interval);
         let left = last.get().map_or(Duration::ZERO, |last| interval.saturating_sub(last.elapsed()));
         let why = if restores && core.shared.is_restoring.load(Ordering::Relaxed) {
-            "another restore is under way".to_owned()
+            "another restore is in progress".to_owned()
         } else if !left.is_zero() {
             let (name, seconds, interval) = (self.name(), left.as_secs() + 1, interval.as_millis());
-            format!("{name} runs once in {interval} ms (admin.rateLimiterIntervalInMS): try again in {seconds} s")
+            format!("{name} is limited to once per {interval} ms (admin.rateLimiterIntervalInMS): retry in {seconds} s")
         } else {
             last.set(Some(Instant::now()));
             return Ok(());
@@ -139,7 +138,8 @@ impl BackupCommand {
     }
 }
 
-/// The caller's identities, from `Authorization: SCHEME PROOF`. The schemes are those of ZooKeeper's clients (`Commands.handleAuthentication`).
+/// The caller's identities, from `Authorization: SCHEME CREDENTIALS`. The schemes are those of ZooKeeper's clients
+/// (`Commands.handleAuthentication`).
 fn identify(clients: &Clients, from: SocketAddr, proof: &HeaderValue) -> Vec<Id> {
     let Ok(proof) = std::str::from_utf8(proof.as_bytes()) else { return Vec::new() };
     let mut parts = proof.split(' ');
@@ -150,7 +150,8 @@ fn identify(clients: &Clients, from: SocketAddr, proof: &HeaderValue) -> Vec<Id>
     clients.connections().identify(from, scheme, proof.map(str::as_bytes))
 }
 
-/// Java asks for all rights, too, and is content with any one of them (`Commands.handleAuthorization`).
+/// Requires every permission on the root node. Java also checks for `ALL`, but accepts any one permission
+/// (`Commands.handleAuthorization`).
 fn may_do_everything(clients: &Clients, ids: &[Id]) -> bool {
     let tree = clients.core().tree();
     let operator = [Id { scheme: "super".to_owned(), id: String::new() }];
@@ -159,7 +160,7 @@ fn may_do_everything(clients: &Clients, ids: &[Id]) -> bool {
     each.into_iter().all(|bit| tree.settings().allows(&acl, Permissions(bit), ids))
 }
 
-/// Takes a snapshot and hands out its file, unless only the snapshot is wanted.
+/// Takes a snapshot and streams the file, unless the query disables `streaming`.
 async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<ResponseBody>, Refusal> {
     let (tell, told) = oneshot::channel();
     clients.core().order(AdminRequest::Snapshot(tell));

@@ -15,13 +15,13 @@ use tokio::sync::mpsc;
 use tokio::task::{spawn_blocking, yield_now};
 use zookeeper_storage::SnapshotBackupReader;
 
-/// How many pieces of a file wait for its reader.
+/// Maximum number of file chunks buffered for the client.
 const PIECES: usize = 4;
 
-/// A text with a field for a list that may be long.
+/// A JSON text with an optional placeholder field for a potentially long list.
 pub(super) struct TextWithList {
     pub(super) text: String,
-    /// The field, which is empty in `text`, and what belongs there.
+    /// The name of the field that is left empty in `text`, and the list to insert there.
     pub(super) list: Option<(&'static str, PathListCursor)>,
 }
 
@@ -31,14 +31,13 @@ impl From<String> for TextWithList {
     }
 }
 
-/// The body of an HTTP response.
 pub(super) enum ResponseBody {
     Whole(Full<Bytes>),
     Long(RemainingBody),
     File(FilePieces),
 }
 
-/// The unsent part of a file. If the file cannot be read to its end, the client sees that bytes are missing.
+/// The unsent part of a file. After a read error, the client sees a truncated body.
 pub(super) struct FilePieces {
     pieces: mpsc::Receiver<Bytes>,
     left: u64,
@@ -49,9 +48,9 @@ pub(super) struct RemainingBody {
     clients: Rc<Clients>,
     list: Option<PathListCursor>,
     fields: JsonFieldWriter,
-    /// What stands behind the list.
+    /// The text that follows the list.
     end: String,
-    /// Others have their turn before the next page.
+    /// Yields to other tasks before the next page.
     rest: Pin<Box<dyn Future<Output = ()>>>,
 }
 
@@ -61,7 +60,7 @@ impl ResponseBody {
             let field = format!("\"{name}\" : {{");
             Some((text.find(&field)? + field.len(), list))
         });
-        // A command that was refused has no such field.
+        // The response to a rejected command has no placeholder field.
         let Some((place, mut list)) = place else { return ResponseBody::Whole(Full::from(text)) };
         let end = text.split_off(place);
         let mut fields = JsonFieldWriter { text, has_fields: false, has_values: false };
@@ -79,7 +78,7 @@ impl ResponseBody {
 }
 
 impl ResponseBody {
-    /// A file, read as its reader takes it.
+    /// Streams a file, with backpressure from the client.
     pub(super) fn file(mut file: SnapshotBackupReader) -> ResponseBody {
         let (feed, pieces) = mpsc::channel(PIECES);
         let left = file.length();
@@ -151,7 +150,7 @@ struct JsonFieldWriter {
 }
 
 impl JsonFieldWriter {
-    /// What was written and not taken yet, and what follows.
+    /// Returns the buffered text, the closing bracket and `suffix`.
     fn finish(&mut self, end: &str) -> String {
         let mut text = std::mem::take(&mut self.text);
         if self.has_fields {
@@ -220,7 +219,7 @@ mod tests {
         }
         let text = fields.finish("},\n  \"error\": null\n}");
         let value = json!({ "paths": { "/\"a\"\\\u{1}é": [1, -2], "/b": [3] }, "error": null });
-        assert_eq!(serde_json::from_str::<serde_json::Value>(&text).expect("JSON"), value);
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&text).expect("valid JSON"), value);
         let pretty = to_text(&json!({ "paths": value["paths"] }));
         assert!(text.starts_with(pretty.trim_end_matches("\n}")), "{text}\n{pretty}");
     }

@@ -1,4 +1,4 @@
-//! The AdminServer's commands, by ZooKeeper's names and with its keys (Java: `org.apache.zookeeper.server.admin.Commands`).
+//! The AdminServer's commands, with ZooKeeper's names and JSON keys (Java: `org.apache.zookeeper.server.admin.Commands`).
 
 use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
@@ -13,7 +13,6 @@ use std::time::UNIX_EPOCH;
 use zookeeper_member::{ConnectionSummary, PacketSizes};
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress};
 
-/// The HTTP method of the request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum HttpMethod {
     Get,
@@ -27,12 +26,12 @@ type CommandReply = Result<Fields, String>;
 type ListConstructor = fn() -> PathListCursor;
 
 struct Command {
-    /// The name under which it is listed, and others.
+    /// The primary name, followed by its aliases.
     names: &'static [&'static str],
-    /// Whether it is answered only while clients are served.
+    /// Whether the command requires the server to be serving clients.
     needs_server: bool,
     run: fn(&Clients, &str) -> CommandReply,
-    /// The field that `run` leaves empty for a list that may be long, and that list.
+    /// The placeholder field that `run` leaves empty, and the paged list that fills it.
     list: Option<(&'static str, ListConstructor)>,
 }
 
@@ -40,7 +39,7 @@ const EPHEMERALS: &str = "session_id_to_ephemeral_paths";
 const WATCHERS: &str = "session_id_to_watched_paths";
 const WATCHED: &str = "path_to_session_ids";
 
-/// In the order of their names.
+/// Sorted by name.
 const COMMANDS: [Command; 26] = [
     command(&["configuration", "conf", "config"], true, configuration),
     command(&["connection_stat_reset", "crst"], true, |clients, _| {
@@ -60,7 +59,7 @@ const COMMANDS: [Command; 26] = [
     command(&["last_snapshot", "lsnp"], true, last_snapshot),
     command(&["leader", "lead"], true, leader),
     command(&["monitor", "mntr"], false, monitor),
-    // Only servers that serve observers have any.
+    // Only observer masters have these statistics.
     command(&["observer_connection_stat_reset", "orst"], true, |_, _| Ok(Vec::new())),
     command(&["observers", "obsr"], true, observers),
     command(&["ruok"], true, |_, _| Ok(Vec::new())),
@@ -95,7 +94,6 @@ impl Command {
     }
 }
 
-/// `{}`
 fn no_fields() -> Json {
     Json::Fields(Vec::new())
 }
@@ -107,14 +105,13 @@ pub(super) fn links(base: &str, other_names: impl Iterator<Item = &'static str>)
     names.into_iter().map(|name| format!("<a href=\"{base}/{name}\">{name}</a>\n<br/>\n")).collect()
 }
 
-/// Runs the command `name`.
 pub(super) fn run(clients: &Clients, asked: HttpMethod, name: &str, query: &str) -> (StatusCode, TextWithList) {
     let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| asked == HttpMethod::Get);
     let list = found.and_then(|command| command.list).map(|(field, list)| (field, list()));
-    // The status is 200 whatever the command says, as people's scripts expect.
+    // The status is 200 even if the command fails, because existing scripts expect that.
     let text = match found {
         None => page(name, Err(format!("Unknown command: {name}"))),
-        // Also of a leader whose clients are to go elsewhere (`leaderServes=no`).
+        // A leader with `leaderServes=no` counts as serving here.
         Some(command) if command.needs_server && !clients.core().serving() && !clients.is_read_only() => {
             page(name, Err(NOT_SERVING.to_owned()))
         }
@@ -123,7 +120,7 @@ pub(super) fn run(clients: &Clients, asked: HttpMethod, name: &str, query: &str)
     (StatusCode::OK, TextWithList { text, list })
 }
 
-/// What a command says, as JSON.
+/// Renders the result of a command as JSON.
 pub(super) fn page(name: &str, given: CommandReply) -> String {
     let (mut all, error) = match given {
         Ok(fields) => (fields, Json::Null),
@@ -218,10 +215,10 @@ fn initial_configuration(clients: &Clients, _: &str) -> CommandReply {
     Ok(fields([("initial_configuration", text.map_or(Json::Null, Json::from))]))
 }
 
-/// The newest snapshot, and when it was written, in seconds since 1970.
+/// The zxid of the newest snapshot and its modification time, in Unix seconds.
 fn last_snapshot(clients: &Clients, _: &str) -> CommandReply {
     let (data, _) = folders(clients.core().config());
-    let entries = read_dir(&data).map_err(|error| format!("{} cannot be listed: {error}", data.display()))?;
+    let entries = read_dir(&data).map_err(|error| format!("failed to list {}: {error}", data.display()))?;
     let zxid = |name: &str| u64::from_str_radix(name.strip_prefix("snapshot.")?, 16).ok();
     let named = entries.flatten().filter_map(|entry| Some((zxid(entry.file_name().to_str()?)?, entry)));
     let newest = named.max_by_key(|(zxid, _)| *zxid);
@@ -326,7 +323,7 @@ fn set_trace_mask(clients: &Clients, query: &str) -> CommandReply {
     Ok(fields([("tracemask", mask.into())]))
 }
 
-/// Who votes, and where they are found.
+/// The voters and their addresses.
 fn voting_view(clients: &Clients) -> Fields {
     let servers = clients.core().servers();
     let voters = servers.servers.iter().filter(|(_, server)| !server.observer);
@@ -376,12 +373,12 @@ fn zab_state(clients: &Clients) -> Fields {
     ])
 }
 
-/// Where the commands are.
+/// The URL prefix of the commands.
 pub(super) fn base(clients: &Clients) -> &str {
     clients.core().config().admin_path.trim_end_matches('/')
 }
 
-/// Which command a path names; none: `""`.
+/// Extracts the command name from a URL path. Returns `""` for the prefix itself.
 pub(super) fn command_name<'a>(clients: &Clients, path: &'a str) -> Option<&'a str> {
     let rest = path.strip_prefix(base(clients))?;
     if rest.is_empty() { Some("") } else { rest.strip_prefix('/') }

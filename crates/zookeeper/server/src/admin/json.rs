@@ -4,11 +4,11 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::ser::{Formatter, PrettyFormatter};
 use std::io::{self, Write};
 
-/// As Java writes it, with a blank on both sides of a colon: scripts look for `"error" : null`.
+/// Formats like Java, with a space on both sides of each colon: scripts grep for `"error" : null`.
 pub(super) fn to_text(value: &impl Serialize) -> String {
     let mut text = Vec::new();
     let mut serializer = serde_json::Serializer::with_formatter(&mut text, JavaFormatter::default());
-    // Neither a `Vec` nor the names of fields can fail.
+    // Cannot fail: the writer is a `Vec` and the keys are strings.
     let _ = value.serialize(&mut serializer);
     String::from_utf8(text).unwrap_or_default()
 }
@@ -54,7 +54,6 @@ impl Formatter for JavaFormatter {
     }
 }
 
-/// A JSON value.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Json {
     Null,
@@ -66,7 +65,7 @@ pub(super) enum Json {
     Fields(Fields),
 }
 
-/// Fields, in order.
+/// The fields of an object, in order.
 pub(super) type Fields = Vec<(String, Json)>;
 
 impl Serialize for Json {
@@ -131,7 +130,6 @@ impl FromIterator<Json> for Json {
     }
 }
 
-/// Names and values.
 pub(super) fn fields<const N: usize>(fields: [(&str, Json); N]) -> Fields {
     fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
@@ -143,6 +141,6 @@ mod tests {
     #[test]
     fn fields_keep_their_order() {
         let value = Json::Fields(fields([("b", Json::Whole(1)), ("a", Json::Null), ("c", ["x".into()].into_iter().collect())]));
-        assert_eq!(serde_json::to_string(&value).expect("plain values"), r#"{"b":1,"a":null,"c":["x"]}"#);
+        assert_eq!(serde_json::to_string(&value).expect("serialize JSON"), r#"{"b":1,"a":null,"c":["x"]}"#);
     }
 }

@@ -4,23 +4,22 @@ use hyper::StatusCode;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// How often something is looked at that is waited for.
+/// Polling interval of `wait_until`.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The HTTP status and the reason with which a command is refused.
+/// The HTTP status and error message of a failed command.
 pub(super) type Refusal = (StatusCode, String);
 
-/// It went wrong.
 pub(super) fn failed(why: impl ToString) -> Refusal {
     (StatusCode::INTERNAL_SERVER_ERROR, why.to_string())
 }
 
-/// It cannot be done here or now, and nothing was changed.
+/// The command cannot run on this server or at this time. Nothing was changed.
 pub(super) fn unavailable(why: impl ToString) -> Refusal {
     (StatusCode::SERVICE_UNAVAILABLE, why.to_string())
 }
 
-/// Waits for something, for `limit` at most. False if it did not come.
+/// Polls `condition` for at most `limit`. Returns false on timeout.
 pub(super) async fn until(limit: Duration, has_come: impl Fn() -> bool) -> bool {
     let begun = Instant::now();
     while !has_come() {

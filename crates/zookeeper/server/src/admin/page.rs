@@ -5,11 +5,11 @@ use crate::replica_state::ReplicaThreadState;
 use consensus::{NodeId, Role};
 use serde_json::json;
 
-/// What this server is, in a word.
+/// The name of this server's current role.
 pub(super) fn role(core: &ReplicaThreadState) -> &'static str {
     match (core.serving(), core.status().role) {
         (_, Role::PreCandidate | Role::Candidate) => "looking",
-        // Elected, but not yet in step with a quorum.
+        // The election is over, but a quorum has not synchronized yet.
         (false, _) => "synchronizing",
         (true, Role::Leader) => "leader",
         (true, Role::Follower { .. }) => "follower",
@@ -17,7 +17,7 @@ pub(super) fn role(core: &ReplicaThreadState) -> &'static str {
     }
 }
 
-/// The page, as JSON.
+/// Renders the status as JSON.
 pub(super) fn status(clients: &Clients) -> String {
     let core = clients.core();
     let status = core.status();

@@ -1,4 +1,5 @@
-//! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. Why they are safe: `turn::restore`.
+//! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. See `protocol_loop::restore` for
+//! the safety argument.
 
 use super::outcome::{Refusal, failed, unavailable, until};
 use crate::disk::UploadedTree;
@@ -14,19 +15,20 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// How many pieces wait between the network and the disk.
+/// Maximum number of chunks buffered between the network and the disk.
 const PIECES: usize = 4;
-/// How long the next piece of a snapshot may take to arrive.
+/// Timeout for each chunk of the upload.
 const PIECE_PATIENCE: Duration = Duration::from_secs(30);
-/// So many transactions may come while the snapshot is written. Its zxid lies behind them.
+/// Number of zxids reserved for transactions that arrive while the snapshot is written. The snapshot's zxid comes after them.
 const ZXID_GAP: u64 = 1 << 24;
-/// A snapshot may be so many epochs ahead. Servers do not believe one that leaps much further.
+/// Maximum number of epochs that a snapshot may be ahead. Peers reject much larger epoch jumps.
 const EPOCHS_AHEAD_MAX: u64 = 1 << 20;
-/// A wish to lead is said again after this, and to so many leaders at most: each that grants it costs an election.
+/// Retry interval for leadership transfer requests. Each transfer costs an election, so at most `TRANSFERS_MAX` leaders are
+/// tried.
 const TRANSFER_RETRY: Duration = Duration::from_millis(200);
 const TRANSFERS_MAX: usize = 10;
 
-/// Puts the tree that a snapshot's file holds in the place of the ensemble's, and tells the zxid that it has there.
+/// Replaces the ensemble's tree with the uploaded snapshot. Returns the zxid assigned to it.
 pub(super) async fn restore(core: &ReplicaThreadState, body: &mut Incoming) -> Result<Position, Refusal> {
     core.shared.may_begin_restore(core.config().me()).map_err(unavailable)?;
     let upload = receive(core, body).await?;
@@ -41,14 +43,14 @@ pub(super) async fn restore(core: &ReplicaThreadState, body: &mut Incoming) -> R
     let snapshot = core.uploads.seal(upload, position, config).await.map_err(failed)?.map_err(failed)?;
     let (installs, (tell, told)) = (core.installs.get(), oneshot::channel());
     core.order(AdminRequest::Replace(PreparedRestore { snapshot, led, beyond, tell }));
-    told.await.map_err(|_| failed("this server stops"))?.map_err(unavailable)?;
+    told.await.map_err(|_| failed("server is shutting down"))?.map_err(unavailable)?;
     confirm(core, installs).await?;
     Ok(position)
 }
 
 async fn receive(core: &ReplicaThreadState, body: &mut Incoming) -> Result<UploadedTree, Refusal> {
     let (most, why) = bytes_max(core);
-    let too_large = || (StatusCode::PAYLOAD_TOO_LARGE, format!("the snapshot has more than {most} bytes, {why}"));
+    let too_large = || (StatusCode::PAYLOAD_TOO_LARGE, format!("snapshot exceeds the limit of {most} bytes ({why})"));
     if body.size_hint().lower() > most {
         return Err(too_large());
     }
@@ -59,14 +61,14 @@ async fn receive(core: &ReplicaThreadState, body: &mut Incoming) -> Result<Uploa
         let piece = match timeout(PIECE_PATIENCE, body.frame()).await {
             Ok(None) => break Ok(()),
             Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
-            Ok(Some(Err(_))) | Err(_) => break Err(failed(format!("the upload broke off after {count} bytes"))),
+            Ok(Some(Err(_))) | Err(_) => break Err(failed(format!("upload interrupted after {count} bytes"))),
         };
         count += piece.len() as u64;
         if count > most {
             break Err(too_large());
         }
         if feed.send(piece).await.is_err() {
-            // It has failed, and says why.
+            // The reader has failed. Its error is reported below.
             break Ok(());
         }
     };
@@ -79,25 +81,25 @@ async fn receive(core: &ReplicaThreadState, body: &mut Incoming) -> Result<Uploa
     upload.map_err(failed)
 }
 
-/// How long an upload may be, and why. A disk that it fills would stop the server.
+/// The maximum upload size and the source of that limit. A full disk would stop the server.
 fn bytes_max(core: &ReplicaThreadState) -> (u64, &'static str) {
     let config = core.config();
     let free = rustix::fs::statvfs(&config.data_dir).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    let allowed = (config.admin_restore_bytes_max, "which quorate.admin.restore.maxBytes allows");
-    allowed.min((free / 2, "which is half of the free space in dataDir"))
+    let allowed = (config.admin_restore_bytes_max, "quorate.admin.restore.maxBytes");
+    allowed.min((free / 2, "half of the free space in dataDir"))
 }
 
-/// Makes this server the leader. Tells of which epoch, and the zxid for a tree whose latest transaction is `latest`.
+/// Acquires leadership. Returns the leader's epoch and the zxid to assign to a tree whose last transaction is `latest`.
 async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64, Position), Refusal> {
     let accepted = core.protocol().accepted_epoch;
     if latest.epoch > accepted && latest.epoch > (accepted + EPOCHS_AHEAD_MAX).min(i32::MAX as u64 - EPOCHS_AHEAD_MAX) {
         return Err(failed(format!(
-            "the snapshot tells of zxid 0x{:x}, and this ensemble cannot count on from there",
+            "snapshot zxid 0x{:x} is too far ahead of the ensemble's epoch",
             latest.zxid()
         )));
     }
     lead(core).await;
-    // Observers come a moment after the voters.
+    // Observers reconnect shortly after the voters.
     until(core.config().sync_timeout(), || {
         core.shared.may_begin_restore(core.config().me()).is_err() || core.shared.may_restore(core.config().me()).is_ok()
     })
@@ -105,14 +107,14 @@ async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64
     core.shared.may_restore(core.config().me()).map_err(unavailable)?;
     let protocol = core.protocol();
     let led = protocol.established;
-    let led = led.ok_or_else(|| unavailable("this server did not become the leader: send the snapshot to the one that leads"))?;
+    let led = led.ok_or_else(|| unavailable("this server did not become the leader: send the snapshot to the current leader"))?;
     let index = protocol.last.max(Position::new(led, 0)).index + ZXID_GAP;
     let own = Position::new(led, index.min(u64::from(u32::MAX) - 1));
-    // A standalone server shares its epoch with no other. It continues from the snapshot's zxid, as Java does.
+    // No other server uses a standalone server's epoch, so it can continue from the snapshot's zxid, as Java does.
     Ok((led, if core.config().is_standalone() { own.max(latest) } else { own }))
 }
 
-/// Asks for the leadership until this server leads, or `initLimit` has passed.
+/// Requests leadership transfers until this server is the leader or `initLimit` expires.
 async fn lead(core: &ReplicaThreadState) {
     let leads = || core.serving() && core.protocol().established.is_some();
     let (begun, mut asked) = (Instant::now(), SmallSet::new());
@@ -125,23 +127,23 @@ async fn lead(core: &ReplicaThreadState) {
     }
 }
 
-/// Waits until the snapshot is committed: nobody serves a history before a quorum has synced it, and only a leader's snapshot can take this one
-/// away. `installs` is how many snapshots it had installed before.
+/// Waits until the snapshot is committed. A server serves only a history that a quorum has synced, and only a snapshot from a
+/// leader can replace the restored one. `installs` is the number of snapshots installed before the restore.
 async fn confirm(core: &ReplicaThreadState, installs: u64) -> Result<(), Refusal> {
-    // An election, and three steps that each have that limit.
+    // Allow `initLimit` for the election and for each of the three steps that follow.
     if !until(core.config().init_timeout() * 4, || core.serving()).await {
         return Err(failed(
-            "this server has the snapshot, but no quorum has taken it in time. It may still come into force: when the ensemble serves again, \
-             send it again",
+            "snapshot installed on this server, but replication to a quorum timed out. It may still take effect: retry the \
+             restore once the ensemble is serving",
         ));
     }
     if core.installs.get() != installs {
         return Err(failed(
-            "another server became the leader meanwhile, and may have kept the old data: send the snapshot again",
+            "another server became the leader during the restore and may have kept the old data: retry the restore",
         ));
     }
-    // Operators go to the next server at once. One that takes longer serves nobody until it has the snapshot, too.
-    // Observers that go to followers are never seen here.
+    // Wait for the learners, because operators move on to the next server immediately. A slower learner serves no clients until
+    // it has the snapshot. Observers attached to followers never connect to the leader.
     let comes_here = |id| core.config().observer_master_port.is_none() || core.protocol().voters.contains(&id);
     let has_come = |id| core.learners().iter().any(|it| it.id == id && it.synced);
     let is_missed = |id| comes_here(id) && core.shared.links.to(id) == LinkState::Up && !has_come(id);

@@ -1,4 +1,5 @@
-//! `/quorate/`: a browser page of the ensemble as this server sees it. It shows what the protocol does, but no nodes, data or sessions.
+//! `/quorate/`: an HTML status page with this server's view of the ensemble. It shows protocol activity, but no znodes, data or
+//! sessions.
 
 use super::body::{ResponseBody, text_of};
 use super::page;
@@ -9,7 +10,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, at, wall_ms};
 use std::rc::Rc;
 
-/// The answer to a request, if it is for the page.
+/// Returns `None` if the request is not for the status page.
 pub(super) async fn answer<B>(clients: &Rc<Clients>, request: &Request<B>) -> Option<Response<ResponseBody>> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return None;
@@ -22,7 +23,7 @@ pub(super) async fn answer<B>(clients: &Rc<Clients>, request: &Request<B>) -> Op
     Some(answer)
 }
 
-/// What this server knows of itself and of the others. Servers are called by their numbers.
+/// Builds this server's view of the ensemble. Servers are named by their ids.
 fn view(clients: &Clients) -> ClusterView {
     let (core, now) = (clients.core(), wall_ms());
     let (status, protocol, me) = (core.status(), core.protocol(), core.config().me());
@@ -35,7 +36,7 @@ fn view(clients: &Clients) -> ClusterView {
         era: Some(status.epoch),
         numbers: [zxid(protocol.last), zxid(status.applied)],
         follows: status.leader.filter(|&leader| leader != me).map(|leader| leader.to_string()),
-        why: Some("this page shows what it knows".to_owned()),
+        why: Some("this page shows the view of this server".to_owned()),
         ..Member::default()
     };
     let (mut members, mut links) = (vec![own], Vec::new());
@@ -72,7 +73,7 @@ fn view(clients: &Clients) -> ClusterView {
     }
 }
 
-/// What another server is, as far as it is known here.
+/// A peer's role, as far as this server knows.
 fn role_of(link: LinkState, learner: Option<&zab::LearnerStatus>, leads: bool) -> &'static str {
     match (learner, link) {
         _ if leads => "leader",
@@ -88,7 +89,7 @@ fn role_of(link: LinkState, learner: Option<&zab::LearnerStatus>, leads: bool) -
 fn in_words(link: LinkState) -> &'static str {
     match link {
         LinkState::Up => "connected",
-        LinkState::Refused => "its address refuses connections",
+        LinkState::Refused => "connection refused",
         LinkState::New => "never connected",
         LinkState::Lost | LinkState::Cut => "not connected",
     }

@@ -27,7 +27,7 @@ pub(super) enum Writer {
     Relayed(Arc<Mailbox>),
 }
 
-/// Both sides of a socket on this thread.
+/// Splits a socket owned by this thread.
 pub(super) fn of_stream(stream: ClientStream) -> (Reader, Writer) {
     match stream {
         ClientStream::Plain(socket) => {
@@ -41,7 +41,7 @@ pub(super) fn of_stream(stream: ClientStream) -> (Reader, Writer) {
     }
 }
 
-/// Both sides of a socket on a client's thread.
+/// Creates the halves for a socket owned by a socket thread.
 pub(super) fn of_mailbox(mailbox: Arc<Mailbox>) -> (Reader, Writer) {
     (Reader::Relayed(mailbox.clone()), Writer::Relayed(mailbox))
 }
@@ -71,7 +71,7 @@ impl Drop for Reader {
 }
 
 impl Writer {
-    /// Takes off `output` what there is room for.
+    /// Consumes as much of `output` as can be sent without blocking.
     pub(super) fn send(&self, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         match self {
             Writer::Plain(writer) => write(output, &|bytes| writer.try_write(bytes)),
@@ -80,7 +80,7 @@ impl Writer {
         }
     }
 
-    /// Whether there is room again. An error shows with the next attempt to send.
+    /// Polls for write readiness. Errors surface on the next send.
     pub(super) fn poll_room(&self, context: &mut Context<'_>) -> Poll<()> {
         match self {
             Writer::Plain(writer) => writer.as_ref().poll_write_ready(context).map(drop),
@@ -93,7 +93,7 @@ impl Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         match self {
-            // Dropping the half does it.
+            // `OwnedWriteHalf` shuts down on drop.
             Writer::Plain(_) => {}
             Writer::Secure(socket) => socket.hang_up(),
             Writer::Relayed(mailbox) => mailbox.hang_up(),

@@ -11,21 +11,21 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use zookeeper_member::{ConnectionId, KerberosOutcome};
 
-/// So many tokens are judged at a time.
+/// Maximum number of tokens verified concurrently.
 const THREADS: usize = 2;
 
 /// Kerberos logins in progress.
 #[derive(Default)]
 pub(super) struct KerberosLogins {
     begun: RefCell<HashMap<ConnectionId, ServerHandshake>>,
-    /// The tasks that wait for a verdict, one for a connection at most.
+    /// Pending verification tasks, at most one per connection.
     judging: RefCell<HashMap<ConnectionId, AbortHandle>>,
-    /// There are tokens to judge.
+    /// Notified when there are tokens to verify.
     pub(super) arrived: Notify,
 }
 
 impl KerberosLogins {
-    /// The login of this connection goes no further. A token that still waits for a thread gets none.
+    /// Aborts the connection's login, and cancels the verification of a queued token.
     pub(super) fn forget(&self, id: ConnectionId) {
         self.begun.borrow_mut().remove(&id);
         if let Some(task) = self.judging.borrow_mut().remove(&id) {
@@ -34,7 +34,7 @@ impl KerberosLogins {
     }
 }
 
-/// Has tokens judged for as long as the server runs.
+/// Dispatches tokens for verification until the server stops.
 pub(super) async fn attend(clients: Rc<Clients>) {
     let pool = BlockingPool::new(THREADS);
     loop {
@@ -44,7 +44,7 @@ pub(super) async fn attend(clients: Rc<Clients>) {
                 clients.tickets.forget(id);
                 clients.look(|connections, view| connections.judged(view, id, KerberosOutcome::Refused(fault.to_string())));
             } else if clients.lines.borrow().get(id).is_some() {
-                // A copy waits, and not the frame, which may be much longer than its token.
+                // Queue a copy to avoid retaining the frame, which may be much larger than the token.
                 let task = spawn_local(clients.core.panic_watch.task(judge(clients.clone(), pool.clone(), id, token.to_vec())));
                 clients.tickets.judging.borrow_mut().insert(id, task.abort_handle());
             }
@@ -53,7 +53,7 @@ pub(super) async fn attend(clients: Rc<Clients>) {
 }
 
 async fn judge(clients: Rc<Clients>, pool: BlockingPool, id: ConnectionId, token: Vec<u8>) {
-    let kerberos = clients.core.config().client_kerberos.as_ref().expect("tokens are handed over only with Kerberos");
+    let kerberos = clients.core.config().client_kerberos.as_ref().expect("tokens arrive only if Kerberos is configured");
     let (acceptor, begun) = (kerberos.acceptor.clone(), clients.tickets.begun.borrow_mut().remove(&id));
     let verdict = match pool.run(move || acceptor.step(begun, &token)).await {
         Ok(Ok(HandshakeStep::Asks(called, token))) => {
@@ -63,19 +63,20 @@ async fn judge(clients: Rc<Clients>, pool: BlockingPool, id: ConnectionId, token
         Ok(Ok(HandshakeStep::Authenticated(proven))) => {
             match name(&kerberos.rules, kerberos.removes_host, kerberos.removes_realm, &proven.principal) {
                 Some(name) => KerberosOutcome::Proven(name),
-                None => KerberosOutcome::Refused(format!("{} should be NAME@REALM or NAME/HOST@REALM", proven.principal)),
+                None => KerberosOutcome::Refused(format!("invalid principal {}: expected NAME@REALM or NAME/HOST@REALM", proven.principal)),
             }
         }
         Ok(Err(fault)) => KerberosOutcome::Refused(fault.to_string()),
-        Err(error) => KerberosOutcome::Refused(format!("its token cannot be judged: {error}")),
+        Err(error) => KerberosOutcome::Refused(format!("failed to verify the token: {error}")),
     };
     clients.tickets.judging.borrow_mut().remove(&id);
     clients.look(|connections, view| connections.judged(view, id, verdict));
 }
 
-/// As whom a principal is known (Java: `SaslServerCallbackHandler.handleAuthorizeCallback`).
+/// Maps a principal to its authorization id (Java: `SaslServerCallbackHandler.handleAuthorizeCallback`).
 ///
-/// Where no rule fits, Java takes the name that the client claims. Honest clients claim their principal; here all are known by it.
+/// If no rule matches, Java trusts the name that the client claims. We always use the full principal, which is what honest
+/// clients claim.
 fn name(rules: &NameRules, removes_host: bool, removes_realm: bool, whole: &str) -> Option<String> {
     let principal = Principal::parse(whole)?;
     let Some(short) = rules.short_name(principal) else { return Some(whole.to_owned()) };
@@ -89,7 +90,7 @@ mod tests {
 
     #[test]
     fn host_and_realm_are_removed_only_where_a_rule_fits() {
-        let rules = NameRules::parse("DEFAULT", "HOME".to_owned()).expect("a rule");
+        let rules = NameRules::parse("DEFAULT", "HOME".to_owned()).expect("valid rule");
         for (host, realm, known) in [(false, false, "a/h@HOME"), (true, false, "a@HOME"), (false, true, "a/h"), (true, true, "a")]
         {
             assert_eq!(name(&rules, host, realm, "a/h@HOME").as_deref(), Some(known));

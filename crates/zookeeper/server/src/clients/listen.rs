@@ -23,20 +23,20 @@ use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tracing::{info, warn};
 
-/// Files that clients never get: for the log, snapshots, peers and the runtime.
+/// File descriptors reserved for the transaction log, snapshots, peers and the runtime.
 const RESERVED: usize = 150;
-/// And for the runtime of each further thread.
+/// File descriptors reserved for the runtime of each additional thread.
 const RESERVED_PER_THREAD: usize = 4;
-/// With less even than that, still some.
+/// Minimum connection limit, even if the descriptor limit is below the reserve.
 const CLIENTS_MIN: usize = 16;
-/// More than a process can have files.
+/// Upper bound of the connection limit, beyond any realistic descriptor limit.
 const CLIENTS_MAX: usize = 1 << 20;
-/// So many clients may be without TLS, or a first word, at a time where they may use it.
+/// Maximum connections on a TLS-enabled port that have neither finished the handshake nor sent plaintext.
 const GREETING_MAX: usize = 1000;
-/// After the operating system refused to hand over a connection.
+/// Delay after a failed `accept`.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How many connections clients may have in all: `wanted`, or as many as this process may open files; 0 wants as many as there can be.
+/// The total client connection limit: `configured` (0 means unlimited), capped by the available file descriptors.
 pub(crate) fn open_files(wanted: usize, threads: NonZeroUsize) -> usize {
     let files = raise_open_files_max().and_then(|files| usize::try_from(files).ok()).unwrap_or(CLIENTS_MAX);
     let reserved = RESERVED + RESERVED_PER_THREAD * (threads.get() - 1 + usize::from(loops_have_own_threads(threads)));
@@ -62,21 +62,21 @@ pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: 
     Ok(())
 }
 
-/// Whether clients use TLS at a port.
+/// The TLS mode of a client port.
 enum Encryption {
     None,
     Optional(ClientTls),
     Required(ClientTls),
 }
 
-/// For each IP address, the number of connections that are not admitted as clients yet.
+/// Number of pending handshakes per IP address.
 type HandshakesPerIp = Rc<RefCell<HashMap<IpAddr, usize>>>;
 
 /// One connection counted in a `HandshakesPerIp`.
 struct HandshakeCountGuard(HandshakesPerIp, IpAddr);
 
 impl HandshakeCountGuard {
-    /// `None`: there are `most` already. 0 is any number.
+    /// Returns `None` if `address` has reached `limit`. A limit of 0 means unlimited.
     fn new(counts: &HandshakesPerIp, address: IpAddr, most: usize) -> Option<HandshakeCountGuard> {
         let mut known = counts.borrow_mut();
         let count = known.entry(address).or_default();
@@ -104,9 +104,9 @@ impl Drop for HandshakeCountGuard {
 async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encryption) {
     if let Ok(address) = listener.local_addr() {
         match encryption {
-            Encryption::None => info!(%address, "clients are let in"),
-            Encryption::Optional(_) => info!(%address, "clients are let in, with TLS and without"),
-            Encryption::Required(_) => info!(%address, "clients are let in with TLS"),
+            Encryption::None => info!(%address, "listening for clients"),
+            Encryption::Optional(_) => info!(%address, "listening for clients (TLS and plaintext)"),
+            Encryption::Required(_) => info!(%address, "listening for clients (TLS)"),
         }
     }
     let (encryption, greeting) = (Rc::new(encryption), Arc::new(Semaphore::new(GREETING_MAX)));
@@ -132,7 +132,7 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
                     Encryption::Optional(tls) => (tls.clone(), true),
                     Encryption::Required(tls) => (tls.clone(), false),
                 };
-                // Nobody who says nothing keeps others out for long.
+                // Limit pending handshakes per address, so that idle connections cannot starve other clients.
                 let of_address = clients.core.config().max_client_connections as usize;
                 let Some(one) = HandshakeCountGuard::new(&greeting_of, address.ip(), of_address) else { continue };
                 let place = tokio::select! {
@@ -150,14 +150,14 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
                 });
             }
             Err(error) => {
-                warn!(%error, "a client could not be let in");
+                warn!(%error, "failed to accept a client connection");
                 tokio::time::sleep(PAUSE).await;
             }
         }
     }
 }
 
-/// Agrees on TLS with a client, on the thread that is to have its socket.
+/// Performs the TLS handshake on the thread that will own the socket.
 async fn admit(
     clients: &Clients,
     socket: TcpStream,
@@ -174,7 +174,7 @@ async fn admit(
     Ok((halves, poll_fn(|context| mailbox.poll_admission(context)).await?))
 }
 
-/// Does piece by piece what is too much for one moment.
+/// Removes the watches of disconnected clients in batches, yielding between them.
 async fn tidy_up(clients: Rc<Clients>) {
     loop {
         clients.chores.notified().await;
@@ -184,7 +184,7 @@ async fn tidy_up(clients: Rc<Clients>) {
     }
 }
 
-/// Twice a tick connections are closed over which nothing comes.
+/// Closes idle connections twice per tick.
 async fn watch_over(clients: Rc<Clients>) {
     let mut ticks = tokio::time::interval((clients.core.config().tick / 2).max(Duration::from_millis(1)));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

@@ -9,7 +9,7 @@ pub(super) fn write(notice: &ConnectionEvent) {
     if reason.weight() == Severity::Detail && !enabled!(Level::DEBUG) {
         return;
     }
-    // What the sentence names need not stand beside it.
+    // Omit the session field if the message already contains the id.
     let is_named = matches!(
         reason,
         ConnectionEventKind::SeenMore { .. }

@@ -12,7 +12,6 @@ use zookeeper_member::{ConnectionRelay, DecodedWrites, PublishedNodes, ReadPermi
 /// The result of a TLS handshake, with the client's certificate if it presented one.
 pub(super) type HandshakeOutcome = io::Result<Option<VerifiedPeerCertificate>>;
 
-/// The mailbox of one connection.
 #[derive(Default)]
 pub(super) struct Mailbox(Mutex<State>);
 
@@ -21,9 +20,9 @@ struct State {
     relay: ConnectionRelay,
     admission: Option<HandshakeOutcome>,
     server: ServerSideConnectionState,
-    /// The client sends nothing more.
+    /// The client has closed its write side.
     has_input_ended: bool,
-    /// The socket is given nothing more: it has everything, or has failed.
+    /// All output has been written to the socket, or the socket has failed.
     has_output_ended: bool,
     server_task: Option<Waker>,
     client_task: Option<Waker>,
@@ -34,13 +33,13 @@ struct State {
 pub(super) enum ServerSideConnectionState {
     #[default]
     Open,
-    /// It has said everything.
+    /// The server has no more output. Pending output is still flushed.
     HungUp,
-    /// It waits for nothing more.
+    /// The socket may be closed without flushing.
     Closed,
 }
 
-/// For the server's thread.
+/// Methods called on the server's thread.
 impl Mailbox {
     pub(super) fn poll_admission(&self, context: &Context<'_>) -> Poll<HandshakeOutcome> {
         let mut state = self.lock();
@@ -51,7 +50,7 @@ impl Mailbox {
         }
     }
 
-    /// Reads as from a socket: nothing at the end.
+    /// Reads like a socket: zero bytes means EOF.
     pub(super) fn poll_input(&self, context: &Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<()> {
         let mut state = self.lock();
         if !state.relay.has_input() && !state.has_input_ended {
@@ -88,18 +87,18 @@ impl Mailbox {
         self.lock().relay.take_decoded()
     }
 
-    /// Says that there is no more to come.
+    /// Signals the end of the output.
     pub(super) fn hang_up(&self) {
         self.end(ServerSideConnectionState::HungUp);
     }
 
-    /// Whether the socket has all that was said before [`Mailbox::hang_up`], or never will.
+    /// Ready once all output queued before [`Mailbox::shutdown`] has been written, or the socket has failed.
     pub(super) fn poll_sent(&self, context: &Context<'_>) -> Poll<()> {
         let mut state = self.lock();
         if state.has_output_ended { Poll::Ready(()) } else { state.server_waits(context) }
     }
 
-    /// Has the socket closed, whatever is left to send.
+    /// Closes the socket, discarding unsent output.
     pub(super) fn close(&self) {
         self.end(ServerSideConnectionState::Closed);
     }
@@ -114,7 +113,7 @@ impl Mailbox {
     }
 }
 
-/// For the client's thread.
+/// Methods called on the socket thread.
 impl Mailbox {
     pub(super) fn admit(&self, admission: HandshakeOutcome) {
         let mut state = self.lock();
@@ -122,11 +121,11 @@ impl Mailbox {
         wake_server(state, true);
     }
 
-    /// The client sent this.
+    /// Handles bytes read from the socket.
     pub(super) fn receive(&self, published: &RwLock<PublishedNodes>, clock: Clock, bytes: &[u8], decoded: DecodedWrites) {
         let published = published.read().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.lock();
-        // What a client sends after it was let go is thrown away here, so that it cannot keep the server's thread busy.
+        // Discard input after the disconnect here, so that the client cannot keep the server's thread busy.
         if state.server == ServerSideConnectionState::Open {
             state.relay.receive(&published, clock.now(), bytes, decoded);
         }
@@ -135,8 +134,8 @@ impl Mailbox {
         wake_server(state, has_input);
     }
 
-    /// Fills `output` if it is empty. Says how far the server has come, and whether it wants more input. The task is woken when any of that
-    /// changes.
+    /// Refills `output` if it is empty. Returns the server-side state and whether more input is wanted. Wakes the task when any
+    /// of these changes.
     pub(super) fn exchange(&self, context: &Context<'_>, output: &mut BytesMut) -> (ServerSideConnectionState, bool) {
         let mut state = self.lock();
         state.client_task.get_or_insert_with(|| context.waker().clone());
@@ -175,7 +174,7 @@ impl State {
     }
 }
 
-// The lock is released first, or who is woken would wait for it.
+// Release the lock first, or the woken task would block on it.
 fn wake_server(mut state: MutexGuard<'_, State>, has_news: bool) {
     let task = state.server_task.take_if(|_| has_news);
     drop(state);

@@ -1,7 +1,7 @@
-//! A connection's socket, and the task that waits for it.
+//! A connection's socket and the task that polls it.
 //!
-//! The code that produces output writes it to the socket at once. The task only waits: for bytes from the client, for room after a partial
-//! write, and for a wake-up when held-back work may continue.
+//! The code that produces output writes it to the socket immediately. The task only waits: for input, for writability after a
+//! partial write, and for a wake-up when deferred work can continue.
 
 use super::Clients;
 use super::halves::{Reader, Writer};
@@ -20,28 +20,29 @@ use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::task::yield_now;
 use zookeeper_member::{ConnectionId, ReadPermit, RelayedReads, SendResult};
 
-/// How long a client may take to close its side after the server has hung up. Closing earlier, with unread input from the client, could
-/// make the kernel discard the last reply.
+/// Timeout for the client to close its side after the server's shutdown. Closing earlier, with unread input, could make the
+/// kernel discard the last reply.
 const FAREWELL_PATIENCE: Duration = Duration::from_secs(1);
-/// So long it may take to read what is left for it on its thread.
+/// Timeout for the socket thread to flush the remaining output.
 const MAILBOX_PATIENCE: Duration = Duration::from_secs(10);
-/// Reads of one client before others have their turn.
+/// Maximum reads from one client before yielding to other tasks.
 pub(super) const READS_PER_TURN: usize = 4;
 
-/// The writing side of a connection's socket.
+/// The write side of a connection's socket.
 pub(super) struct SocketWriter {
     writer: RefCell<Option<Writer>>,
-    /// If the socket is on another thread. It hears of every attempt to send, also while it is full: that ends its permit.
+    /// Set if the socket is on another thread. Every send must reach the mailbox, even a full one, because that revokes its read
+    /// permit.
     mailbox: Option<Arc<Mailbox>>,
-    /// The socket takes no more for now.
+    /// The last write was partial, and the socket is not writable yet.
     is_full: Cell<bool>,
-    /// There is more to do for this client than was done in its turn.
+    /// The connection has deferred work.
     has_more: Cell<bool>,
-    /// The task does not listen, since no more is wanted for now.
+    /// Reading is paused for backpressure.
     is_deaf: Cell<bool>,
-    /// The task was winked at while it was awake.
+    /// The task was notified while it was running.
     has_missed_wink: Cell<bool>,
-    /// Who waits for the socket.
+    /// Set while the socket task is parked.
     task: RefCell<Option<Waker>>,
 }
 
@@ -58,7 +59,7 @@ impl SocketWriter {
         }
     }
 
-    /// Sends what the socket takes of `output`.
+    /// Sends as much of `output` as the socket accepts.
     pub(super) fn send(&self, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         let writer = self.writer.borrow();
         let Some(writer) = writer.as_ref() else { return SendResult::Broken };
@@ -72,39 +73,39 @@ impl SocketWriter {
         result
     }
 
-    /// What was answered on the client's thread since this was last asked.
+    /// Takes the reads served on the socket thread since the last call.
     pub(super) fn take_reads(&self) -> Option<RelayedReads> {
         self.mailbox.as_ref()?.take_reads()
     }
 
-    /// Says that there is no more to come.
+    /// Signals the end of the output.
     pub(super) fn hang_up(&self) {
-        // Dropping the half tells the client so.
+        // Dropping the write half sends EOF to the client.
         self.writer.borrow_mut().take();
         self.wink();
     }
 
-    /// More may be wanted again: if the task has stopped listening, it is to ask.
+    /// Makes a paused task recheck whether it may read.
     pub(super) fn may_listen(&self) {
         if self.is_deaf.get() {
             self.wink();
         }
     }
 
-    /// There is more to do for this client, once others had their turn.
+    /// Schedules the connection's deferred work to run after other tasks.
     pub(super) fn come_again(&self) {
         self.has_more.set(true);
         self.wake();
     }
 
-    /// Lets the task look again.
+    /// Ensures that the task is polled again, even if it is currently running.
     fn wink(&self) {
         if !self.wake() {
             self.has_missed_wink.set(true);
         }
     }
 
-    /// Wakes the task, if it sleeps.
+    /// Wakes the task. Returns false if it was not parked.
     fn wake(&self) -> bool {
         let task = self.task.borrow_mut().take();
         task.map(Waker::wake).is_some()
@@ -121,7 +122,7 @@ impl SocketWriter {
         }
     }
 
-    /// Whether a full socket has room again.
+    /// Polls a full socket for write readiness.
     fn poll_room(&self, context: &mut Context<'_>) -> Poll<()> {
         let writer = self.writer.borrow();
         let Some(writer) = writer.as_ref() else { return Poll::Pending };
@@ -131,7 +132,7 @@ impl SocketWriter {
     }
 }
 
-/// Serves a client until one of the two has had enough.
+/// Serves a connection until either side closes it.
 pub(super) async fn serve(
     clients: Rc<Clients>,
     halves: (Reader, Writer),
@@ -142,7 +143,7 @@ pub(super) async fn serve(
     let line = Rc::new(SocketWriter::new(writer, reader.mailbox()));
     let Some(id) = clients.connect(address, &line, shown) else { return };
     while std::future::poll_fn(|context| poll(&clients, id, &line, &mut reader, context)).await == YieldOrEnd::Turn {
-        // Waking up at once would starve the tasks that wait for a socket or a timer.
+        // An immediate self-wake would starve tasks waiting for I/O or timers.
         yield_now().await;
     }
     line.hang_up();
@@ -158,16 +159,16 @@ pub(super) async fn serve(
     };
     let _ = tokio::time::timeout(FAREWELL_PATIENCE, drain).await;
     drop(reader);
-    // Not before: who is let go and stays holds a file of this process.
+    // Release the slot only now: a lingering socket still holds a file descriptor.
     clients.left(address);
 }
 
 /// The next step of a client's socket task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum YieldOrEnd {
-    /// More, when others had their turn.
+    /// Continue after other tasks have run.
     Turn,
-    /// Nothing.
+    /// The connection is finished.
     End,
 }
 
@@ -178,7 +179,7 @@ fn poll(
     reader: &mut Reader,
     context: &mut Context<'_>,
 ) -> Poll<YieldOrEnd> {
-    // It is awake: who winks now is heard before it sleeps again.
+    // Clear the waker, so that notifications during this poll are recorded and checked in `park`.
     line.task.take();
     let next = poll_once(clients, id, line, reader, context);
     if next.is_pending() {
@@ -205,7 +206,7 @@ fn poll_once(
         if line.is_over() {
             return Poll::Ready(YieldOrEnd::End);
         }
-        // Code that changes this calls `may_listen`.
+        // Code that changes this condition calls `resume_reading`.
         line.is_deaf.set(!clients.is_listening_to(id));
         if line.is_deaf.get() {
             return Poll::Pending;
@@ -218,7 +219,7 @@ fn poll_once(
             Poll::Ready(io::Result::Ok(bytes.len()))
         });
         match ready!(read) {
-            // The client is gone, or as good as gone.
+            // EOF and read errors both end the connection.
             Ok(0) | Err(_) => {
                 clients.lost(id);
                 return Poll::Ready(YieldOrEnd::End);

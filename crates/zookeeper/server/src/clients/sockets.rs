@@ -9,7 +9,7 @@ use zookeeper_member::{ConnectionId, PublishedNodes, PublishedUpdate, ReadPermit
 /// The sockets of all connections, indexed by the connection's slot.
 pub(super) struct ClientSockets {
     lines: Vec<Option<(ConnectionId, Rc<SocketWriter>)>>,
-    /// If they are on other threads.
+    /// Set if the sockets are on other threads.
     published: Option<Arc<RwLock<PublishedNodes>>>,
 }
 

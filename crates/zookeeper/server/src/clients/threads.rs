@@ -1,4 +1,5 @@
-//! A connection on a client's thread: its socket, its TLS, the decoding of its writes, and the reads that its [relay](zookeeper_member::ConnectionRelay) answers.
+//! The socket-thread side of a connection: socket I/O, TLS, decoding of writes, and the reads served by its
+//! [relay](zookeeper_member::ConnectionRelay).
 
 use super::SCRATCH_BYTES;
 use super::mailbox::{Mailbox, ServerSideConnectionState};
@@ -19,18 +20,18 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use zookeeper_member::{PublishedNodes, WriteDecoder};
 
-/// Memory that a connection keeps between its replies.
+/// Maximum output buffer capacity retained between replies.
 const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
 
 thread_local! {
-    /// All connections of a thread read into the same memory, one after the other.
+    /// Read buffer shared by all connections of a thread.
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; SCRATCH_BYTES]);
 }
 
 /// The client threads, and the published nodes that they read.
 pub(super) struct SocketThreads {
     threads: ClientThreads,
-    /// Locked before a mailbox, never after.
+    /// Lock order: acquire this before any mailbox.
     published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
     frame_bytes_max: usize,
@@ -46,12 +47,13 @@ impl SocketThreads {
         SocketThreads { threads: ClientThreads::new("zk", count), published, clock, frame_bytes_max }
     }
 
-    /// Returns when what lay in the sockets is in the mailboxes.
+    /// Waits until pending socket input has reached the mailboxes.
     pub(super) async fn catch_up(&self) {
         self.threads.catch_up().await;
     }
 
-    /// Serves a socket on one of the threads. With `tls`, which may be optional, the mailbox tells of the client's admission first.
+    /// Serves a socket on one of the threads. With `tls` (the settings, and whether TLS is optional), the mailbox first reports
+    /// the handshake result.
     pub(super) fn serve(&self, socket: TcpStream, address: SocketAddr, tls: Option<(ClientTls, bool)>) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::default());
         let (end, published, clock) = (ClientThreadMailboxEnd(mailbox.clone()), self.published.clone(), self.clock);
@@ -101,7 +103,7 @@ struct ClientThreadSocket {
     published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
     decoder: WriteDecoder,
-    /// What was taken from the mailbox, and how much of it the socket has.
+    /// Output taken from the mailbox. The first `sent` bytes have been written.
     output: BytesMut,
     sent: usize,
     /// The write side is shut down: the client gets no more bytes.
@@ -109,10 +111,10 @@ struct ClientThreadSocket {
 }
 
 impl ClientThreadSocket {
-    /// Ready when the socket has failed, or is to be closed.
+    /// Ready when the socket has failed or must be closed.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let _ = ready!(self.poll_both_ways(context));
-        // TLS has a last word, or an alert. It is not waited for.
+        // Send the TLS `close_notify` or alert on a best-effort basis.
         let _ = self.stream.poll_shut(context);
         Poll::Ready(())
     }
@@ -125,7 +127,7 @@ impl ClientThreadSocket {
                 (_, true) => ready!(SCRATCH.with_borrow_mut(|scratch| self.poll_receive(context, scratch)))?,
             }
         }
-        // Others have their turn first.
+        // Yield to other tasks.
         context.waker().wake_by_ref();
         Poll::Pending
     }
@@ -138,7 +140,7 @@ impl ClientThreadSocket {
         Poll::Ready(Ok(()))
     }
 
-    /// Sends what the socket takes. Says how far the server has come, and whether it wants more input.
+    /// Writes until the socket would block. Returns the server-side state and whether more input is wanted.
     fn send(&mut self, context: &mut Context<'_>) -> io::Result<(ServerSideConnectionState, bool)> {
         loop {
             let (stage, wants_input) = self.end.0.exchange(context, &mut self.output);
@@ -161,7 +163,7 @@ impl ClientThreadSocket {
         }
     }
 
-    /// The mailbox is empty: what TLS still holds is sent, and then the end if the server has hung up.
+    /// Called when the mailbox is empty. Flushes the TLS buffer, then shuts down the write side if the server has no more output.
     fn finish(&mut self, context: &mut Context<'_>, stage: ServerSideConnectionState) -> io::Result<()> {
         if stage == ServerSideConnectionState::Open {
             let _ = self.stream.poll_flush(context)?;
@@ -210,7 +212,7 @@ impl ClientStream {
         }
     }
 
-    /// Says that there is no more to come, once all has left.
+    /// Flushes, then shuts down the write side.
     fn poll_shut(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let socket = match self {
             ClientStream::Plain(socket) => &*socket,

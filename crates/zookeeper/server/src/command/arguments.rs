@@ -1,40 +1,38 @@
-//! The command line, as Java's programs and scripts take it.
+//! Parses the command lines of Java's main classes and scripts.
 //!
 //! ```text
 //!   zoo.cfg                                        QuorumPeerMain
 //!   port dataDir [tickTime] [maxClientCnxns]       ZooKeeperServerMain
-//!   start-foreground [zoo.cfg]                     zkServer.sh, which also looks at ZOOCFGDIR and ZOOCFG
+//!   start-foreground [zoo.cfg]                     zkServer.sh, which also reads ZOOCFGDIR and ZOOCFG
 //! ```
 
 use super::error::{ConfigError, USAGE};
 use super::properties::Property;
 use std::path::{Path, PathBuf};
 
-const HELP: &str = "One ZooKeeper server, configured by ZooKeeper's own file.
+const HELP: &str = "Run a ZooKeeper server.
 
-  ZOO.CFG    the file; docs/reference/zookeeper-keys.md lists its keys
-  PORT …     instead of a file: a server that stands alone, with the port of its clients, the folder of its data, the length of a
-             tick in milliseconds, and how many connections one address may have
+  ZOO.CFG    Configuration file; see docs/reference/zookeeper-keys.md for its keys
+  PORT …     Run standalone without a file: client port, data directory, tick length in milliseconds, and maximum
+             connections per IP address
 
-Like zkServer.sh it takes -Dzookeeper.KEY=VALUE from the variables JVMFLAGS and SERVER_JVMFLAGS and from java.env beside ZOO.CFG.
-It also reads the variables of the JDK and of other start scripts, such as JAVA_TOOL_OPTIONS, JAVA_OPTS and KAFKA_OPTS.
+As with zkServer.sh, -Dzookeeper.KEY=VALUE flags are read from JVMFLAGS, SERVER_JVMFLAGS and the java.env next to ZOO.CFG.
+The variables of the JDK and of other start scripts also apply, such as JAVA_TOOL_OPTIONS, JAVA_OPTS and KAFKA_OPTS.
 
-Linked under the names zookeeper or zkServer, this program does the same; as zkServer it also takes
-start-foreground [ZOO.CFG], and status [ZOO.CFG], which ends with 0 if that server serves.
-It ends with SIGTERM or SIGINT.";
+The binary can also be invoked through a link named zookeeper or zkServer. As zkServer it additionally accepts
+start-foreground [ZOO.CFG] and status [ZOO.CFG]; status exits with 0 if the server is serving.
+Stop the server with SIGTERM or SIGINT.";
 
-/// What the command line asks for.
+/// The parsed command line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum CommandLine {
-    /// A server, by this file.
+    /// Run a server with this configuration file.
     File(PathBuf),
-    /// How the server is that goes by this file.
+    /// Print the status of the server that this file configures.
     Status(PathBuf),
-    /// A server that stands alone, by these keys.
+    /// Run a standalone server with these keys.
     Keys(Vec<Property>),
-    /// `--help`.
     Help,
-    /// `--version`.
     Version,
 }
 
@@ -45,11 +43,11 @@ pub(super) fn help() -> String {
 /// Reads the arguments after the program's name (or after `zookeeper`).
 pub(super) fn read(arguments: &[String]) -> Result<CommandLine, ConfigError> {
     match arguments {
-        [] => Err(ConfigError::Usage("a file zoo.cfg is missing".to_owned())),
+        [] => Err(ConfigError::Usage("missing argument: the path to zoo.cfg".to_owned())),
         [word] if matches!(word.as_str(), "--help" | "-h" | "help") => Ok(CommandLine::Help),
         [word] if matches!(word.as_str(), "--version" | "version") => Ok(CommandLine::Version),
         [word, ..] if word.starts_with('-') => Err(ConfigError::Usage(format!(
-            "{word}: there are no flags here; what Java takes as -Dzookeeper.KEY=VALUE is KEY=VALUE in the file, or stands in JVMFLAGS"
+            "unexpected flag {word}: set KEY=VALUE in zoo.cfg, or -Dzookeeper.KEY=VALUE in JVMFLAGS"
         ))),
         [file] => Ok(CommandLine::File(PathBuf::from(file))),
         keys if keys.len() <= 4 => {
@@ -59,11 +57,11 @@ pub(super) fn read(arguments: &[String]) -> Result<CommandLine, ConfigError> {
                 keys.map(|((key, value), line)| Property { key: key.into(), value: value.clone(), line }).collect(),
             ))
         }
-        _ => Err(ConfigError::Usage(format!("{} arguments are too many", arguments.len()))),
+        _ => Err(ConfigError::Usage(format!("too many arguments: got {}, expected at most 4", arguments.len()))),
     }
 }
 
-/// Reads the arguments of zkServer.sh. `variable` gives variables of the environment, and `program` is the name by which it was called.
+/// Reads the arguments of zkServer.sh. `env_var` looks up environment variables, and `program` is `argv[0]`.
 pub(super) fn read_script(
     program: &Path,
     arguments: &[String],
@@ -78,21 +76,21 @@ pub(super) fn read_script(
             let folder = folder.map_or_else(|| usual_folder(program), PathBuf::from);
             let file = match rest {
                 [] => folder.join(variable("ZOOCFG").unwrap_or_else(|| "zoo.cfg".to_owned())),
-                // A mere name is looked for there, as the script does.
+                // Like the script, resolve a bare file name in the configuration directory.
                 [file] if !file.contains('/') && folder.join(file).is_file() => folder.join(file),
                 [file] => PathBuf::from(file),
-                _ => return Err(ConfigError::Usage(format!("{word} takes one file"))),
+                _ => return Err(ConfigError::Usage(format!("{word} takes at most one configuration file"))),
             };
             Ok(if word == "status" { CommandLine::Status(file) } else { CommandLine::File(file) })
         }
         [word, ..] if matches!(word.as_str(), "start" | "stop" | "restart" | "upgrade" | "print-cmd") => Err(ConfigError::Usage(
-            format!("{word}: start-foreground and status are done here; a service manager starts and stops it"),
+            format!("{word} is not supported: use start-foreground or status, and a service manager to start and stop the server"),
         )),
         _ => read(arguments),
     }
 }
 
-/// Where the file is if nothing says where: in `conf` here, else beside the script's own folder, else where packages put it.
+/// Searches for zoo.cfg in `./conf`, in `../conf` relative to the script, then in the directories used by distribution packages.
 fn usual_folder(program: &Path) -> PathBuf {
     let beside = program.parent().filter(|folder| !folder.as_os_str().is_empty()).map(|folder| folder.join("../conf"));
     let packaged = ["/etc/zookeeper/conf", "/etc/zookeeper"].map(PathBuf::from);
@@ -122,13 +120,13 @@ mod tests {
 
     #[test]
     fn the_scripts_words_are_known() {
-        let root = tempfile::tempdir().expect("a folder");
+        let root = tempfile::tempdir().expect("create temp dir");
         let (conf, program) = (root.path().join("conf"), root.path().join("bin/zkServer.sh"));
         for folder in [&conf, &root.path().join("bin")] {
-            std::fs::create_dir(folder).expect("a folder");
+            std::fs::create_dir(folder).expect("create directory");
         }
         for file in ["zoo.cfg", "zoo2.cfg"] {
-            std::fs::write(conf.join(file), "").expect("a file");
+            std::fs::write(conf.join(file), "").expect("write file");
         }
         let variable = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
         let read = |line: &str| read_script(&program, &words(line), variable);

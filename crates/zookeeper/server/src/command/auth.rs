@@ -16,11 +16,11 @@ const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule"
 enum SaslMechanism {
     /// DIGEST-MD5, with these options.
     Passwords(Vec<(String, String)>),
-    /// Kerberos, as this module says.
+    /// Kerberos, configured by this login module.
     Kerberos(LoginModule),
 }
 
-/// What the keys and jaas.conf say of clients.
+/// Builds the client authentication settings from the keys and jaas.conf.
 pub(super) fn logins(
     given: &ConfiguredValues,
     warnings: &mut Vec<String>,
@@ -44,7 +44,7 @@ pub(super) fn logins(
         *own = password;
     }
     if logins.users.is_none() && kerberos.is_none() && logins.required == ["sasl"] {
-        warnings.push(format!("clients have to log in by SASL, and nobody can: {JAAS} names no file with users"));
+        warnings.push(format!("SASL authentication is required, but no client can authenticate: set {JAAS} to a file that defines users"));
     }
     Ok((logins, kerberos))
 }
@@ -62,33 +62,33 @@ fn way_of_clients(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Resul
     let Some(jaas) = jaas else { return Ok(None) };
     let name = given.text("sasl.serverconfig");
     let Some(way) = way(given, &jaas, name)? else {
-        warnings.push(format!("{} has no section {name}: no client can log in by SASL", jaas.path.display()));
+        warnings.push(format!("{} has no section {name}: SASL is disabled for clients", jaas.path.display()));
         return Ok(None);
     };
     Ok(Some(way))
 }
 
-/// How servers log in to each other (Java: `QuorumPeer.initialize`).
+/// Builds the peer authentication settings (Java: `QuorumPeer.initialize`).
 pub(super) fn peer_logins(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerLogins>, ConfigError> {
     const ENABLED: &str = "quorum.auth.enableSasl";
     const LOGS_IN: &str = "quorum.auth.learnerRequireSasl";
     const REQUIRED: &str = "quorum.auth.serverRequireSasl";
     for (key, needs) in [(LOGS_IN, ENABLED), (REQUIRED, ENABLED), (REQUIRED, LOGS_IN)] {
         if given.is(key) && !given.is(needs) {
-            return Err(given.wrong(key, &format!("should come with {needs}=true")));
+            return Err(given.wrong(key, &format!("requires {needs}=true")));
         }
     }
     if !given.is(ENABLED) {
         return Ok(None);
     }
     let Some(jaas) = jaas::read(given)? else {
-        let flag = format!("should come with -D{JAAS}=FILE in JVMFLAGS or java.env: the file says who may log in");
+        let flag = format!("requires -D{JAAS}=FILE in JVMFLAGS or java.env to define the peer credentials");
         return Err(given.wrong(ENABLED, &flag));
     };
     let section = |key: &'static str| {
         let name = given.text(key);
         way(given, &jaas, name)?
-            .ok_or_else(|| ConfigError::File { path: jaas.path.clone(), why: format!("it should have a section {name}") })
+            .ok_or_else(|| ConfigError::File { path: jaas.path.clone(), why: format!("missing section {name}") })
     };
     let others = match section("quorum.auth.server.saslLoginContext")? {
         SaslMechanism::Passwords(options) => AcceptedPeerCredentials::Passwords(passwords(options)),
@@ -112,13 +112,13 @@ fn own_password(
     let option = |name: &str| options.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.clone());
     let (Some(user), Some(password)) = (option("username"), option("password")) else {
         let name = given.text("quorum.auth.learner.saslLoginContext");
-        let why = format!("its section {name} should have username=\"…\" and password=\"…\"");
+        let why = format!("section {name} requires username=\"…\" and password=\"…\"");
         return Err(ConfigError::File { path: jaas.path.clone(), why });
     };
     Ok(OwnLoginCredentials::Password { user, password })
 }
 
-/// What a section of jaas.conf asks for. `None`: there is no such section.
+/// The mechanism that a section of jaas.conf configures, or `None` if the section is missing.
 fn way(given: &ConfiguredValues, jaas: &JaasConfig, name: &str) -> Result<Option<SaslMechanism>, ConfigError> {
     let section = jaas.sections.iter().find(|section| section.name == name && !section.modules.is_empty());
     let Some(section) = section else { return Ok(None) };
@@ -127,25 +127,25 @@ fn way(given: &ConfiguredValues, jaas: &JaasConfig, name: &str) -> Result<Option
         .iter()
         .find(|module| ![DIGEST_MODULE, KAFKA_PLAIN_MODULE, kerberos_auth::MODULE].contains(&module.class.as_str()))
     {
-        let sentence = format!("{} should be {DIGEST_MODULE} or {}", module.class, kerberos_auth::MODULE);
+        let sentence = format!("unsupported login module {}: expected {DIGEST_MODULE} or {}", module.class, kerberos_auth::MODULE);
         return Err(ConfigError::At { place: module.place.clone(), sentence });
     }
-    // Who has a principal uses no passwords (Java: `SecurityUtils.createSaslServer`).
+    // Kerberos takes precedence over passwords (Java: `SecurityUtils.createSaslServer`).
     Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_auth::MODULE) {
         Some(module) => kerberos_auth::check_krb5_conf(given).map(|()| SaslMechanism::Kerberos(module.clone()))?,
         None => SaslMechanism::Passwords(section.modules.iter().flat_map(|module| module.options.clone()).collect()),
     }))
 }
 
-/// `user_NAME="PASSWORD"`.
+/// Collects the `user_NAME="PASSWORD"` options.
 fn passwords(options: Vec<(String, String)>) -> BTreeMap<String, String> {
     options.into_iter().filter_map(|(key, value)| Some((key.strip_prefix("user_")?.to_owned(), value))).collect()
 }
 
-/// The schemes by one of which a client has to be known (Java: `AuthenticationHelper`).
+/// The enforced schemes. A client must authenticate with at least one (Java: `AuthenticationHelper`).
 fn required(given: &ConfiguredValues) -> Result<Vec<String>, ConfigError> {
     let has_sasl = given.has_provider(SASL_PROVIDER);
-    let provider = format!("should come with authProvider.1={SASL_PROVIDER}");
+    let provider = format!("requires authProvider.1={SASL_PROVIDER}");
     if given.is("sessionRequireClientSASLAuth") {
         return if has_sasl { Ok(vec!["sasl".to_owned()]) } else { Err(given.wrong("sessionRequireClientSASLAuth", &provider)) };
     }
@@ -155,7 +155,7 @@ fn required(given: &ConfiguredValues) -> Result<Vec<String>, ConfigError> {
     let schemes = given.text("enforce.auth.schemes").split(',').map(|scheme| scheme.trim().to_owned());
     let schemes: Vec<String> = schemes.filter(|scheme| !scheme.is_empty()).collect();
     if schemes.is_empty() {
-        return Err(given.wrong("enforce.auth.enabled", "should come with enforce.auth.schemes, such as digest,sasl"));
+        return Err(given.wrong("enforce.auth.enabled", "requires enforce.auth.schemes, such as digest,sasl"));
     }
     let has_tls = given.is_given("secureClientPort") || given.is("client.portUnification");
     let is_there = |scheme: &str| match scheme {
@@ -167,7 +167,7 @@ fn required(given: &ConfiguredValues) -> Result<Vec<String>, ConfigError> {
         Some(scheme) if scheme == "sasl" => Err(given.wrong("enforce.auth.schemes", &provider)),
         Some(scheme) => {
             Err(given
-                .wrong("enforce.auth.schemes", &format!("names {scheme}, and should name some of ip, digest, sasl and x509")))
+                .wrong("enforce.auth.schemes", &format!("contains the unavailable scheme {scheme}: expected ip, digest, sasl or x509")))
         }
         None => Ok(schemes),
     }

@@ -21,15 +21,15 @@ const DEFAULT_METRICS: &str = "org.apache.zookeeper.metrics.impl.DefaultMetricsP
 const NO_METRICS: &str = "org.apache.zookeeper.metrics.impl.NullMetricsProvider";
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
-/// The settings that `given` amounts to.
+/// Validates `values` and builds the server configuration.
 pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -> Result<Config, ConfigError> {
     if !given.is_given("dataDir") {
-        return Err(ConfigError::Rule("dataDir is not set, and should name the folder of the server's data".to_owned()));
+        return Err(ConfigError::Rule("dataDir is not set: set it to the server's data directory".to_owned()));
     }
     let mut config = Config::new(given.text("dataDir"));
     if given.is_given("dataLogDir") {
         config.data_log_dir = PathBuf::from(given.text("dataLogDir"));
-        // One folder under two names would be locked twice.
+        // Two paths to the same directory would lock it twice.
         if resolved(&config.data_log_dir) == resolved(&config.data_dir) {
             config.data_log_dir.clone_from(&config.data_dir);
         }
@@ -47,7 +47,7 @@ pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -
     config.client_address = client_address(given, id, &ensemble)?;
     config.secure_client_address = secure_client_address(given)?;
     if config.client_address.is_none() && config.secure_client_address.is_none() {
-        warnings.push("clientPort is not set: this server has no clients of its own".to_owned());
+        warnings.push("clientPort is not set: this server will not accept client connections".to_owned());
     }
     let observes = ensemble.servers.get(&NodeId(config.id)).is_some_and(|server| server.observer);
     if distributed {
@@ -95,54 +95,54 @@ fn recover_membership(given: &ConfiguredValues, config: &mut Config, warnings: &
     Ok(())
 }
 
-/// Who this server is among the others.
+/// Validates `myid` against the ensemble, and checks the keys that a member requires.
 fn member_id(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, config: &Config) -> Result<u64, ConfigError> {
     let names: Vec<String> = ensemble.servers.keys().map(|id| id.0.to_string()).collect();
     let names = names.join(", ");
     let place = config.data_dir.join("myid");
     let Some(id) = id else {
-        let sentence = format!("the file {} is missing: it should hold which of the servers {names} this is", place.display());
+        let sentence = format!("{} is missing: create it with this server's id (one of {names})", place.display());
         return Err(ConfigError::Rule(sentence));
     };
     if !ensemble.servers.contains_key(&NodeId(id)) {
         return Err(ConfigError::Rule(format!(
-            "{} says {id}, and should say one of {names}: there is no server.{id}",
+            "{} contains {id}, but server.{id} is not configured: expected one of {names}",
             place.display()
         )));
     }
     for limit in ["initLimit", "syncLimit"] {
         if !given.is_given(limit) {
-            return Err(ConfigError::Rule(format!("{limit} is not set, and should be so many ticks; 10 and 5 are common")));
+            return Err(ConfigError::Rule(format!("{limit} is not set: specify a number of ticks (typically initLimit=10 and syncLimit=5)")));
         }
     }
-    // The id's place in a session's id is one byte, of which 255 is another mark (Java: EphemeralType.validateServerId).
+    // A session id holds the server id in one byte, and 255 is reserved (Java: EphemeralType.validateServerId).
     if given.is("extendedTypesEnabled") && id > 254 {
         return Err(
-            given.wrong("extendedTypesEnabled", &format!("allows ids of servers up to 254, and {} says {id}", place.display()))
+            given.wrong("extendedTypesEnabled", &format!("requires a server id of at most 254, but {} contains {id}", place.display()))
         );
     }
     Ok(id)
 }
 
-/// What `peerType` says counts for nothing against the list of servers, as in Java; but it has to say something.
+/// As in Java, `server.N` takes precedence over `peerType`, which must still be valid.
 fn check_role(given: &ConfiguredValues, id: u64, observer: bool, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     let said = given.text("peerType");
     if !["observer", "participant"].iter().any(|role| said.eq_ignore_ascii_case(role)) {
-        return Err(given.wrong("peerType", "should be participant or observer"));
+        return Err(given.wrong("peerType", "must be participant or observer"));
     }
     if said.eq_ignore_ascii_case("observer") != observer {
         let role = if observer { "an observer" } else { "a participant" };
-        warnings.push(format!("peerType={said}, and server.{id} says that this server is {role}, which counts"));
+        warnings.push(format!("peerType={said} is ignored: server.{id} declares this server {role}"));
     }
     Ok(())
 }
 
-/// Where clients are served: `clientPort` and `clientPortAddress`, or what the server's own line says behind `;`.
+/// The client address, from `clientPort` and `clientPortAddress` or from the part of `server.N` after `;`.
 fn client_address(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble) -> Result<Option<SocketAddr>, ConfigError> {
     let own = id.and_then(|id| ensemble.servers.get(&NodeId(id))).and_then(|server| server.client.as_ref());
     if !given.is_given("clientPort") {
         if given.is_given("clientPortAddress") {
-            return Err(given.wrong("clientPortAddress", "should come with clientPort, which is not set"));
+            return Err(given.wrong("clientPortAddress", "requires clientPort"));
         }
         return own.map(|own| resolve(own, given, "server.N")).transpose();
     }
@@ -158,17 +158,16 @@ fn client_address(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble
     if agree {
         Ok(Some(own))
     } else {
-        let right = format!("should be {own}, as this server's own line server.N says, or not be set");
+        let right = format!("conflicts with {own} in this server's server.N line: make them match, or remove clientPort");
         Err(given.wrong("clientPort", &right))
     }
 }
 
-/// Where clients are served with TLS.
 fn secure_client_address(given: &ConfiguredValues) -> Result<Option<SocketAddr>, ConfigError> {
     const ADDRESS: &str = "secureClientPortAddress";
     if !given.is_given("secureClientPort") {
         let alone = given.is_given(ADDRESS);
-        return if alone { Err(given.wrong(ADDRESS, "should come with secureClientPort, which is not set")) } else { Ok(None) };
+        return if alone { Err(given.wrong(ADDRESS, "requires secureClientPort")) } else { Ok(None) };
     }
     let host = if given.is_given(ADDRESS) { given.text(ADDRESS).trim_matches(['[', ']']) } else { "0.0.0.0" };
     let place = HostPort { host: host.to_owned(), port: given.number("secureClientPort") as u16 };
@@ -182,12 +181,12 @@ fn resolve(place: &HostPort, given: &ConfiguredValues, key: &'static str) -> Res
     let found = (place.host.as_str(), place.port).to_socket_addrs().map(|mut addresses| addresses.next());
     match found {
         Ok(Some(address)) => Ok(address),
-        Ok(None) | Err(_) if given.is_given(key) => Err(given.wrong(key, "should be a name or an address of this machine")),
-        Ok(None) | Err(_) => Err(ConfigError::Rule(format!("{key}: {place} should be a name or an address of this machine"))),
+        Ok(None) | Err(_) if given.is_given(key) => Err(given.wrong(key, "cannot be resolved: expected a local host name or IP address")),
+        Ok(None) | Err(_) => Err(ConfigError::Rule(format!("{key}: cannot resolve {place}: expected a local host name or IP address"))),
     }
 }
 
-/// Every address of this machine, of both kinds where it has both: Java listens so for 0.0.0.0, too.
+/// The wildcard address, dual-stack if IPv6 is available. Java treats 0.0.0.0 the same way.
 fn everywhere(port: u16) -> SocketAddr {
     let both = TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
     if both { (Ipv6Addr::UNSPECIFIED, port).into() } else { ([0, 0, 0, 0], port).into() }
@@ -196,7 +195,7 @@ fn everywhere(port: u16) -> SocketAddr {
 fn times_and_limits(given: &ConfiguredValues, config: &mut Config) -> Result<(), ConfigError> {
     let millis = |name| given.size(name).map(Duration::from_millis);
     let count = |name| u32::try_from(given.number(name)).unwrap_or(0);
-    config.tick = millis("tickTime").expect("at least 1");
+    config.tick = millis("tickTime").expect("validated as positive");
     if given.is_given("initLimit") {
         config.init_limit = count("initLimit");
     }
@@ -209,7 +208,7 @@ fn times_and_limits(given: &ConfiguredValues, config: &mut Config) -> Result<(),
         let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
         let name = if given.is_given("minSessionTimeout") { "minSessionTimeout" } else { "maxSessionTimeout" };
         return Err(
-            given.wrong(name, &format!("makes sessions last from {min} to {max} ms, and the former should be the smaller"))
+            given.wrong(name, &format!("is invalid: the minimum session timeout ({min} ms) exceeds the maximum ({max} ms)"))
         );
     }
     if let Some(backlog) = given.size("clientPortListenBacklog").filter(|&backlog| backlog > 0) {
@@ -220,19 +219,19 @@ fn times_and_limits(given: &ConfiguredValues, config: &mut Config) -> Result<(),
     config.threads = NonZeroUsize::new(given.number("threads") as usize).unwrap_or(config.threads);
     config.outstanding_max = given.number("globalOutstandingLimit") as usize;
     config.jute_max = given.number("jute.maxbuffer") as usize;
-    // Java: as much again, unless it is said.
+    // Defaults to `jute.maxbuffer`, as in Java.
     let extra = given.is_given("jute.maxbuffer.extrasize").then(|| given.number("jute.maxbuffer.extrasize") as usize);
     config.jute_extra = extra.unwrap_or(config.jute_max);
-    config.container_check_interval = millis("znode.container.checkIntervalMs").expect("at least 1");
+    config.container_check_interval = millis("znode.container.checkIntervalMs").expect("validated as positive");
     config.containers_per_minute = count("znode.container.maxPerMinute");
     config.container_never_used = millis("znode.container.maxNeverUsedIntervalMs").unwrap_or_default();
     config.observer_master_port = Some(given.number("observerMasterPort") as u16).filter(|&port| port > 0);
     config.observer_reconnect_delay = millis("observer.reconnectDelayMs").unwrap_or_default();
     config.observer_election_delay = millis("observer.election.DelayMs").unwrap_or_default();
     config.port_attempts = count("electionPortBindRetry");
-    config.election_connect_timeout = millis("cnxTimeout").expect("at least 1");
-    config.notification_interval_min = millis("fastleader.minNotificationInterval").expect("at least 1");
-    config.notification_interval_max = millis("fastleader.maxNotificationInterval").expect("at least 1");
+    config.election_connect_timeout = millis("cnxTimeout").expect("validated as positive");
+    config.notification_interval_min = millis("fastleader.minNotificationInterval").expect("validated as positive");
+    config.notification_interval_max = millis("fastleader.maxNotificationInterval").expect("validated as positive");
     Ok(())
 }
 
@@ -243,17 +242,17 @@ fn files(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<Strin
     config.trust_empty_snapshot = given.is("snapshot.trust.empty");
     config.snap_count = given.size("snapCount").unwrap_or(0);
     if config.snap_count < 2 {
-        warnings.push(format!("snapCount={} is taken for 2, the smallest that there is", given.text("snapCount")));
+        warnings.push(format!("snapCount={} is below the minimum; using 2", given.text("snapCount")));
         config.snap_count = 2;
     }
-    // In units of 1024 bytes; 0 and less: no limit.
+    // Sizes are in KiB. Zero or less means no limit.
     let kilobytes = |name| given.size(name).map(|size: u64| size.saturating_mul(1024));
     config.snap_bytes = kilobytes("snapSizeLimitInKb").filter(|&bytes| bytes > 0).unwrap_or(u64::MAX);
     config.prealloc_bytes = kilobytes("preAllocSize").unwrap_or(0);
     let kept = given.number("autopurge.snapRetainCount");
     config.snapshots_kept = usize::try_from(kept.max(3)).unwrap_or(3);
     if kept < 3 {
-        warnings.push(format!("autopurge.snapRetainCount={kept} is taken for 3, the smallest that there is"));
+        warnings.push(format!("autopurge.snapRetainCount={kept} is below the minimum; using 3"));
     }
     let hours = given.size("autopurge.purgeInterval").filter(|&hours| hours > 0);
     config.purge_interval = hours.map(|hours| Duration::from_secs(3600 * hours));
@@ -263,7 +262,7 @@ fn operators(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<S
     config.words = given.text("4lw.commands.whitelist").split(',').map(|word| word.trim().to_owned()).collect();
     config.words.retain(|word| !word.is_empty());
     for word in config.words.iter().filter(|word| *word != "*" && FourLetterWord::from_name(word).is_none()) {
-        warnings.push(format!("4lw.commands.whitelist names {word}, and there is no such word"));
+        warnings.push(format!("4lw.commands.whitelist contains the unknown command {word}"));
     }
     config.admin_path = given.text("admin.commandURL").to_owned();
     config.admin_snapshot = given.is("admin.snapshot.enabled");
@@ -271,7 +270,7 @@ fn operators(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<S
     config.admin_restore_bytes_max = given.size("quorate.admin.restore.maxBytes").unwrap_or(config.admin_restore_bytes_max);
     config.admin_interval = given.size("admin.rateLimiterIntervalInMS").map(Duration::from_millis).unwrap_or_default();
     if given.is("admin.enableServer") {
-        // Java's default is every address of the machine. Nobody is asked who he is there, so ours is this machine alone.
+        // Java listens on all addresses by default. We default to loopback, because the commands are unauthenticated.
         let host = if given.is_given("admin.serverAddress") { given.text("admin.serverAddress") } else { "127.0.0.1" };
         let place = HostPort { host: host.to_owned(), port: given.number("admin.serverPort") as u16 };
         config.admin_address = Some(resolve(&place, given, "admin.serverAddress")?);
@@ -283,7 +282,7 @@ fn operators(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<S
             config.metrics_address = Some(resolve(&place, given, "metricsProvider.httpHost")?);
         }
         DEFAULT_METRICS | NO_METRICS => {}
-        other => warnings.push(format!("metricsProvider.className={other} is not known here; {PROMETHEUS} is")),
+        other => warnings.push(format!("metricsProvider.className={other} is not supported: use {PROMETHEUS}")),
     }
     Ok(())
 }

@@ -1,19 +1,19 @@
-//! The settings of ZooKeeper's official image: `ZOO_*` variables in the place of a zoo.cfg.
+//! Configuration through `ZOO_*` variables instead of zoo.cfg, as in the official ZooKeeper image.
 //!
 //! | variable | becomes |
 //! |---|---|
-//! | `ZOO_DATA_DIR`, `ZOO_TICK_TIME`, … | a line each |
-//! | `ZOO_SERVERS` | a line for each word: `server.1=zoo1:2888:3888;2181` |
-//! | `ZOO_CFG_EXTRA` | a line for each word |
-//! | `ZOO_MY_ID` | the file `myid` |
+//! | `ZOO_DATA_DIR`, `ZOO_TICK_TIME`, … | one line each |
+//! | `ZOO_SERVERS` | one line per word: `server.1=zoo1:2888:3888;2181` |
+//! | `ZOO_CFG_EXTRA` | one line per word |
+//! | `ZOO_MY_ID` | the `myid` file |
 //!
-//! Files that are there stay as they are.
+//! Existing files are never overwritten.
 
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-/// The keys that are always there, each with its variable and what that image sets it to, in that image's order.
+/// The keys that the official image always writes, in its order, as (key, variable, default).
 const KEYS: [(&str, &str, &str); 10] = [
     ("dataDir", "ZOO_DATA_DIR", "/data"),
     ("dataLogDir", "ZOO_DATA_LOG_DIR", "/datalog"),
@@ -27,23 +27,23 @@ const KEYS: [(&str, &str, &str); 10] = [
     ("admin.enableServer", "ZOO_ADMINSERVER_ENABLED", "true"),
 ];
 
-/// Who stands alone.
+/// The default of `ZOO_SERVERS`.
 const ALONE: &str = "server.1=localhost:2888:3888;2181";
 
-/// The files and folders that the variables describe.
+/// The files and directories that the variables describe.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct EntrypointFiles {
-    /// zoo.cfg.
+    /// The contents of zoo.cfg.
     pub(super) text: String,
-    /// Its folder.
+    /// The directory of zoo.cfg.
     conf: PathBuf,
     my_id: String,
-    /// The folders that the server writes into; the first is that of its data.
+    /// The directories that the server writes to, starting with the data directory.
     pub folders: Vec<PathBuf>,
 }
 
 impl EntrypointFiles {
-    /// `None`: this is no such image, for it would say where the data is.
+    /// Returns `None` without `ZOO_DATA_DIR`, which the image always sets.
     pub(super) fn of(variable: &dyn Fn(&str) -> Option<String>) -> Option<EntrypointFiles> {
         variable("ZOO_DATA_DIR")?;
         let value = |name: &str, default: &str| variable(name).unwrap_or_else(|| default.to_owned());
@@ -61,12 +61,12 @@ impl EntrypointFiles {
         })
     }
 
-    /// Where zoo.cfg is, or would be.
+    /// The path of zoo.cfg, which may not exist.
     pub fn config(&self) -> PathBuf {
         self.conf.join("zoo.cfg")
     }
 
-    /// Writes those that are not there. Without zoo.cfg, as where nothing can be written, the server goes by the variables.
+    /// Creates the missing files. If zoo.cfg is not writable, the server reads the variables directly.
     pub fn write(&self) -> Result<(), String> {
         for folder in &self.folders {
             let _ = fs::create_dir_all(folder);
@@ -84,14 +84,13 @@ impl EntrypointFiles {
         self.write_id()
     }
 
-    /// Writes who this server is, if it is not said yet.
+    /// Writes `myid` unless it exists.
     pub(super) fn write_id(&self) -> Result<(), String> {
         let path = self.folders[0].join("myid");
         write_new(&path, &format!("{}\n", self.my_id)).map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 }
 
-/// Writes a file unless there is one.
 fn write_new(path: &Path, text: &str) -> std::io::Result<()> {
     if path.exists() { Ok(()) } else { fs::write(path, text) }
 }
@@ -105,12 +104,12 @@ mod tests {
         EntrypointFiles::of(&find)
     }
 
-    /// What the image zookeeper:3.9 writes, by trial.
+    /// The expected text was captured from the zookeeper:3.9 image.
     #[test]
     fn the_variables_become_the_lines_of_the_official_image() {
         let text = "dataDir=/data\ndataLogDir=/datalog\ntickTime=2000\ninitLimit=5\nsyncLimit=2\nautopurge.snapRetainCount=3\n\
                     autopurge.purgeInterval=0\nmaxClientCnxns=60\nstandaloneEnabled=true\nadmin.enableServer=true\n";
-        let alone = files(&[("ZOO_DATA_DIR", "/data")]).expect("it says where the data is");
+        let alone = files(&[("ZOO_DATA_DIR", "/data")]).expect("ZOO_DATA_DIR is set");
         assert_eq!(alone.text, format!("{text}server.1=localhost:2888:3888;2181\n"));
         assert_eq!((alone.my_id.as_str(), files(&[("ZOO_MY_ID", "1")])), ("1", None));
         let one = files(&[
@@ -121,7 +120,7 @@ mod tests {
             ("ZOO_CFG_EXTRA", "snapCount=5 quorumListenOnAllIPs=true"),
         ]);
         assert_eq!(
-            one.expect("it says where the data is").text,
+            one.expect("ZOO_DATA_DIR is set").text,
             text.replace("2000", "100")
                 + "server.1=a:1:2;3\nserver.2=b:1:2;3\n4lw.commands.whitelist=srvr, mntr\nsnapCount=5\nquorumListenOnAllIPs=true\n"
         );
@@ -129,10 +128,10 @@ mod tests {
 
     #[test]
     fn files_that_are_there_stay() {
-        let root = tempfile::tempdir().expect("a temporary folder");
+        let root = tempfile::tempdir().expect("create temp dir");
         let place = |name: &str| root.path().join(name).display().to_string();
         let (data, conf) = (place("data"), place("conf"));
-        fs::create_dir(&conf).expect("a folder");
+        fs::create_dir(&conf).expect("create directory");
         let variables = |id| {
             let folders = [("ZOO_DATA_LOG_DIR", place("log")), ("ZOO_LOG_DIR", place("logs"))];
             let all = [("ZOO_DATA_DIR", data.clone()), ("ZOO_CONF_DIR", conf.clone()), ("ZOO_MY_ID", id)];
@@ -141,9 +140,9 @@ mod tests {
         for id in ["2", "3"] {
             let all = variables(id.to_owned());
             let files = files(&all.iter().map(|(name, value)| (*name, value.as_str())).collect::<Vec<_>>());
-            files.expect("it says where the data is").write().expect("folders that can be written");
+            files.expect("ZOO_DATA_DIR is set").write().expect("write entrypoint files");
         }
-        assert_eq!(fs::read_to_string(root.path().join("data/myid")).expect("a file"), "2\n");
-        assert!(fs::read_to_string(root.path().join("conf/zoo.cfg")).expect("a file").starts_with(&format!("dataDir={data}\n")));
+        assert_eq!(fs::read_to_string(root.path().join("data/myid")).expect("read myid"), "2\n");
+        assert!(fs::read_to_string(root.path().join("conf/zoo.cfg")).expect("read zoo.cfg").starts_with(&format!("dataDir={data}\n")));
     }
 }

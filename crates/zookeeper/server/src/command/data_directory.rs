@@ -1,4 +1,4 @@
-//! The data folder: reads this server's id, and checks that the folder may be used.
+//! Reads `myid` and validates the data directories.
 
 use super::error::ConfigError;
 use cli::text;
@@ -6,7 +6,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// What the file `myid` says; `None` if there is none.
+/// Returns `None` if the file does not exist.
 pub(super) fn id(folder: &Path) -> Result<Option<u64>, ConfigError> {
     let path = folder.join("myid");
     let text = match text::read(&path) {
@@ -18,23 +18,23 @@ pub(super) fn id(folder: &Path) -> Result<Option<u64>, ConfigError> {
     match line.parse::<u64>().ok().filter(|&id| i64::try_from(id).is_ok()) {
         Some(id) => Ok(Some(id)),
         None => Err(ConfigError::Rule(format!(
-            "{} says {line:?}, and should be a number, the N of this server's line server.N",
+            "{} contains the invalid id {line:?}: expected the number N of this server's server.N line",
             path.display()
         ))),
     }
 }
 
-/// Refuses what is no folder, and, unless folders may be made, what is not there.
+/// Rejects paths that are not directories, and missing ones unless `may_create` is set.
 pub(super) fn check(data: &Path, log: &Path, may_create: bool) -> Result<(), ConfigError> {
     for (key, folder) in [("dataDir", data), ("dataLogDir", log)] {
         let why = match fs::metadata(folder) {
             Ok(found) if found.is_dir() => continue,
             Ok(_) => "is a file",
             Err(error) if error.kind() == ErrorKind::NotFound && may_create => continue,
-            Err(error) if error.kind() == ErrorKind::NotFound => "is not there, and datadir.autocreate=false",
-            Err(_) => "cannot be looked into",
+            Err(error) if error.kind() == ErrorKind::NotFound => "does not exist and datadir.autocreate=false",
+            Err(_) => "is not accessible",
         };
-        return Err(ConfigError::Folder(format!("{key}={} {why}; it should be a folder", folder.display())));
+        return Err(ConfigError::Folder(format!("{key}={} {why}: expected a directory", folder.display())));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use std::path::Path;
 use storage::Disk;
 use zookeeper_storage::{OpenError, refuse_foreign};
 
-/// Looks at a file, and at the data folder that it names.
+/// Checks a configuration file and its data directory.
 pub fn dry_run(path: &Path) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
     look(path).map_err(|fault| StartupRefusal { why: fault.to_string(), code: fault.exit_code() })
 }
@@ -24,7 +24,7 @@ fn look(path: &Path) -> Result<ConfigFactsAndWarnings, ConfigError> {
     let config = config::config(&mut given, &mut warnings)?;
     // An unreadable directory is only a warning in a dry run.
     if let Err(OpenError::Foreign { .. }) = refuse_foreign(&Disk::real(&config.data_dir)) {
-        return Err(ConfigError::Folder(format!("dataDir={} holds an etcd member's data", config.data_dir.display())));
+        return Err(ConfigError::Folder(format!("dataDir={} contains the data of an etcd member", config.data_dir.display())));
     }
     let mut facts = vec![("ZooKeeper server", role(&config)), ("data", data(&config))];
     warnings.extend(directories::warnings(&config.data_dir, LOCK));
@@ -33,7 +33,7 @@ fn look(path: &Path) -> Result<ConfigFactsAndWarnings, ConfigError> {
         warnings.extend(directories::warnings(&config.data_log_dir, LOCK));
     }
     warnings.extend(ports::warnings(listens(&config)));
-    let place = |address: Option<std::net::SocketAddr>| address.map_or("nowhere".to_owned(), |address| address.to_string());
+    let place = |address: Option<std::net::SocketAddr>| address.map_or("none".to_owned(), |address| address.to_string());
     facts.push(("clients", place(config.client_address)));
     if config.secure_client_address.is_some() {
         facts.push(("clients with TLS", place(config.secure_client_address)));
@@ -45,14 +45,14 @@ fn look(path: &Path) -> Result<ConfigFactsAndWarnings, ConfigError> {
     facts.push(("admin", place(config.admin_address)));
     facts.push(("metrics", place(config.metrics_address)));
     let (least, most) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
-    facts.push(("sessions", format!("end after {least} to {most} ms without a word, as the client wishes")));
+    facts.push(("sessions", format!("time out after {least} to {most} ms, as requested by the client")));
     Ok(ConfigFactsAndWarnings { facts, warnings })
 }
 
-/// The file that a running server has locked.
+/// Locked while a server is running.
 const LOCK: &str = "quorate.lock";
 
-/// Where it will listen, as far as that has an address now.
+/// The listen addresses, omitting those that do not currently resolve.
 fn listens(config: &Config) -> Vec<SocketAddr> {
     let own = config.own_server().into_iter().flat_map(|server| &server.addresses);
     let peers = own.flat_map(|address| [address.quorum_port, address.election_port].map(|port| (address.host.as_str(), port)));
@@ -72,20 +72,20 @@ fn listens(config: &Config) -> Vec<SocketAddr> {
 
 fn role(config: &Config) -> String {
     match config.ensemble.servers.get(&NodeId(config.id)) {
-        Some(server) if server.observer => format!("{}, an observer", config.id),
-        Some(_) => format!("{}, which votes", config.id),
-        None if config.is_standalone() => "stands alone".to_owned(),
-        None => format!("{}, not a member: it follows without a vote", config.id),
+        Some(server) if server.observer => format!("{}, observer", config.id),
+        Some(_) => format!("{}, voter", config.id),
+        None if config.is_standalone() => "standalone".to_owned(),
+        None => format!("{}, not a member (non-voting follower)", config.id),
     }
 }
 
 fn data(config: &Config) -> String {
     let folder = config.data_dir.display();
     if config.data_dir.join("version-2").is_dir() {
-        format!("{folder}: a server's, of Java or of Quorate, which goes on")
+        format!("{folder}: existing Java or Quorate data, which will be used")
     } else if config.autocreate || config.data_dir.join("initialize").exists() {
-        format!("{folder}: nothing yet")
+        format!("{folder}: no data yet")
     } else {
-        format!("{folder}: nothing yet, which db.autocreate=false allows only beside a file called initialize")
+        format!("{folder}: no data yet; db.autocreate=false requires a file named initialize in this directory")
     }
 }

@@ -1,7 +1,7 @@
-//! A thread dump on SIGQUIT (`kill -3`). Operators send it to a hanging Java server to see what its threads do, and the server keeps running.
-//! This server also keeps running, and prints the state of its threads and queues to standard output, as Java does.
+//! A thread dump on SIGQUIT (`kill -3`), which operators use to diagnose a hung Java server. Like Java, this server prints the
+//! state of its threads and queues to standard output and keeps running.
 //!
-//! A thread of its own listens: the one that does everything else may be the one that hangs.
+//! A dedicated thread handles the signal, because the server thread may be the one that hangs.
 
 use crate::server::ActivityReportRequest;
 use rustix::param::clock_ticks_per_second;
@@ -16,14 +16,14 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tracing::warn;
 
-/// If the serving thread has not answered within this time, it counts as hanging.
+/// Timeout after which the server thread is reported as unresponsive.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Listens for SIGQUIT from now on. What the server is to be asked comes out of the channel.
+/// Installs the SIGQUIT handler. Returns the channel on which the server receives report requests.
 pub(super) fn listen() -> mpsc::UnboundedReceiver<ActivityReportRequest> {
     let (ask, questions) = mpsc::unbounded_channel();
     if let Err(error) = begin(ask) {
-        warn!(%error, "SIGQUIT cannot be caught: it ends this process");
+        warn!(%error, "failed to install the SIGQUIT handler: SIGQUIT will terminate the process");
     }
     questions
 }
@@ -40,23 +40,23 @@ fn begin(ask: mpsc::UnboundedSender<ActivityReportRequest>) -> io::Result<()> {
 
 async fn dump_each(mut quit: Signal, ask: mpsc::UnboundedSender<ActivityReportRequest>) {
     while quit.recv().await.is_some() {
-        // Without a reader nobody misses it.
+        // Ignore a closed stdout.
         let _ = io::stdout().write_all(cli::text::printable(dump(&ask).await.as_bytes()).as_bytes());
     }
 }
 
 async fn dump(ask: &mpsc::UnboundedSender<ActivityReportRequest>) -> String {
-    let mut text = format!("SIGQUIT: what process {} is busy with; it goes on\n{}", std::process::id(), threads());
+    let mut text = format!("SIGQUIT: thread dump of process {} (still running)\n{}", std::process::id(), threads());
     let (tell, told) = oneshot::channel();
     let _ = ask.send(tell);
     match timeout(PATIENCE, told).await {
         Ok(Ok(report)) => text += &report,
-        _ => text += "The thread that serves has not answered for 2 s: it starts, or stops, or one thing keeps it busy.\n",
+        _ => text += "The server thread did not respond within 2 s: it is starting, stopping, or busy with a long operation.\n",
     }
     text
 }
 
-/// A line for each thread, as far as the system tells.
+/// One line per thread, if /proc is available.
 fn threads() -> String {
     let mut text = String::new();
     for thread in read_dir("/proc/self/task").into_iter().flatten().flatten() {
@@ -65,10 +65,10 @@ fn threads() -> String {
     text
 }
 
-/// `thread log: sleeps in fsync, 0.3 s of processor time` (proc(5): `stat`, `wchan`).
+/// Appends a line with the thread's name, state, wait channel and CPU time (proc(5): `stat`, `wchan`).
 fn describe(thread: &Path, text: &mut String) -> Option<()> {
     let stat = read_to_string(thread.join("stat")).ok()?;
-    // A name may hold anything.
+    // The thread name may contain spaces and parentheses.
     let (head, rest) = stat.rsplit_once(") ")?;
     let name = head.split_once('(')?.1;
     let fields: Vec<&str> = rest.split(' ').collect();
@@ -76,12 +76,12 @@ fn describe(thread: &Path, text: &mut String) -> Option<()> {
     let state = match *fields.first()? {
         "R" => "runs",
         "S" => "waits",
-        "D" => "waits for the disk",
+        "D" => "waits for disk I/O",
         other => other,
     };
     let place = read_to_string(thread.join("wchan")).unwrap_or_default();
     let place = if matches!(place.as_str(), "" | "0") { String::new() } else { format!(" in {place}") };
-    writeln!(text, "thread {name}: {state}{place}, {:.2} s of processor time", ticks as f64 / clock_ticks_per_second() as f64)
+    writeln!(text, "thread {name}: {state}{place}, {:.2} s of CPU time", ticks as f64 / clock_ticks_per_second() as f64)
         .ok()
 }
 
@@ -92,8 +92,8 @@ mod tests {
     #[test]
     fn a_server_that_hangs_is_said_to_hang() {
         let (ask, _never_read) = mpsc::unbounded_channel();
-        let runtime = Builder::new_current_thread().enable_time().build().expect("a runtime");
+        let runtime = Builder::new_current_thread().enable_time().build().expect("build runtime");
         let text = runtime.block_on(dump(&ask));
-        assert!(text.contains("thread ") && text.contains("The thread that serves has not answered for 2 s"), "{text}");
+        assert!(text.contains("thread ") && text.contains("The server thread did not respond within 2 s"), "{text}");
     }
 }

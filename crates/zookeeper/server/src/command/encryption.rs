@@ -17,23 +17,23 @@ const SERVERS: TlsKeyPrefix = TlsKeyPrefix("ssl.quorum.");
 impl TlsKeyPrefix {
     fn key(self, name: &str) -> &'static str {
         let TlsKeyPrefix(prefix) = self;
-        keys::all().map(|key| key.name).find(|key| key.strip_prefix(prefix) == Some(name)).expect("a key of the table")
+        keys::all().map(|key| key.name).find(|key| key.strip_prefix(prefix) == Some(name)).expect("key is in the table")
     }
 
-    /// The key that names the list of revoked certificates.
+    /// The key for the certificate revocation list.
     fn revoked(self) -> &'static str {
         if self.0 == SERVERS.0 { "quorate.ssl.quorum.crl.file" } else { "quorate.ssl.crl.file" }
     }
 }
 
-/// How clients use TLS, if they may.
+/// The client TLS settings, or `None` if TLS is disabled.
 pub(super) fn client_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<ClientTls>, ConfigError> {
     let wanted = ["secureClientPort", "client.portUnification"];
     let Some(wanted) = wanted.into_iter().find(|key| given.is(key) || *key == wanted[0] && given.is_given(key)) else {
         return Ok(None);
     };
     let mut settings = settings(given, CLIENTS, wanted, warnings)?;
-    // Java asks only for what it would look at.
+    // Java requests a client certificate only if it would verify it.
     settings.check_client_addresses =
         given.is(CLIENTS.key("hostnameVerification")) && given.is(CLIENTS.key("clientHostnameVerification"));
     if given.text(CLIENTS.key("clientAuth")).eq_ignore_ascii_case("none") {
@@ -43,7 +43,7 @@ pub(super) fn client_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -
     tls.map(Some).map_err(|error| ConfigError::Rule(error.to_string()))
 }
 
-/// How servers use TLS among themselves, if they do.
+/// The peer TLS settings, or `None` if TLS is disabled.
 pub(super) fn peer_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerTls>, ConfigError> {
     let Some(wanted) = ["sslQuorum", "portUnification"].into_iter().find(|key| given.is(key)) else { return Ok(None) };
     let (all, callers) = (SERVERS.key("hostnameVerification"), SERVERS.key("clientHostnameVerification"));
@@ -51,7 +51,7 @@ pub(super) fn peer_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> 
     let checks_hosts = !given.is("fips-mode") && given.is(all);
     if given.is("fips-mode") && given.is_given(all) && given.is(all) {
         warnings
-            .push(format!("{all}=true has no effect, as in Java, unless fips-mode=false: certificates are good for any host"));
+            .push(format!("{all}=true has no effect unless fips-mode=false, as in Java: certificates are accepted for any host"));
     }
     let mut settings = settings(given, SERVERS, wanted, warnings)?;
     settings.check_client_addresses = checks_hosts && (given.is(callers) || !given.is_given(callers));
@@ -60,33 +60,33 @@ pub(super) fn peer_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> 
     PeerTls::new(settings, how).map(Some).map_err(|error| ConfigError::Rule(error.to_string()))
 }
 
-/// What both have in common. `wanted` is the key for which they are needed.
+/// The settings common to client and peer TLS. `enabling_key` is the key that turned TLS on.
 fn settings(
     given: &ConfiguredValues,
     side: TlsKeyPrefix,
     wanted: &'static str,
     warnings: &mut Vec<String>,
 ) -> Result<Settings, ConfigError> {
-    let needs = |key: &str, what: &str| given.wrong(wanted, &format!("should come with {key}=FILE: {what}"));
+    let needs = |key: &str, what: &str| given.wrong(wanted, &format!("requires {key}=FILE with {what}"));
     let (own, own_store) = store(given, side, "keyStore")?
-        .ok_or_else(|| needs(side.key("keyStore.location"), "the server's certificate and its key"))?;
+        .ok_or_else(|| needs(side.key("keyStore.location"), "the server's certificate and private key"))?;
     let auth = side.key("clientAuth");
     let (asks, is_optional) = match given.text(auth).to_ascii_lowercase().as_str() {
         "need" => (true, false),
         "want" => (true, true),
         "none" => (false, true),
-        _ => return Err(given.wrong(auth, "should be none, want or need")),
+        _ => return Err(given.wrong(auth, "must be none, want or need")),
     };
     let trusted = store(given, side, "trustStore")?;
     if trusted.is_none() && (asks || side.0 == SERVERS.0) {
-        return Err(needs(side.key("trustStore.location"), "whose certificates are good"));
+        return Err(needs(side.key("trustStore.location"), "the trusted CA certificates"));
     }
     let (authorities, authorities_store) = trusted.unzip();
-    // Java fetches the lists from where the certificates say.
+    // Java fetches CRLs from the certificates' distribution points.
     let revoked = side.revoked();
     if given.is(side.key("crl")) && !given.is_given(revoked) {
         let right =
-            format!("should come with {revoked}=FILE: lists of revoked certificates are read from a file, and not fetched");
+            format!("requires {revoked}=FILE: CRLs are read from a file, not fetched");
         return Err(given.wrong(side.key("crl"), &right));
     }
     let settings = Settings {
@@ -107,7 +107,7 @@ fn settings(
     Ok(settings)
 }
 
-/// A file with certificates, and how to read it.
+/// The path, format and password of a key store or trust store.
 fn store(
     given: &ConfiguredValues,
     side: TlsKeyPrefix,
@@ -121,10 +121,10 @@ fn store(
     let path = PathBuf::from(given.text(location));
     let kind = match given.text(key("type")) {
         "" => kind_of(&path).ok_or_else(|| {
-            let right = format!("should end with .pem, .jks or .p12, or come with {}=PEM, JKS or PKCS12", key("type"));
+            let right = format!("must end in .pem, .jks or .p12, unless {} is set to PEM, JKS or PKCS12", key("type"));
             given.wrong(location, &right)
         })?,
-        kind => known(kind).ok_or_else(|| given.wrong(key("type"), "should be PEM, JKS or PKCS12"))?,
+        kind => known(kind).ok_or_else(|| given.wrong(key("type"), "must be PEM, JKS or PKCS12"))?,
     };
     let password = match (given.text(key("passwordPath")), given.text(key("password"))) {
         ("", "") => PasswordSource::None,
@@ -139,7 +139,7 @@ fn known(kind: &str) -> Option<StoreKind> {
     kinds.into_iter().find(|(name, _)| kind.eq_ignore_ascii_case(name)).map(|(_, kind)| kind)
 }
 
-/// Java goes by the end of the name, too.
+/// Infers the format from the file extension, as Java does.
 fn kind_of(path: &Path) -> Option<StoreKind> {
     match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
         "p12" | "pfx" => Some(StoreKind::Binary),
@@ -147,7 +147,7 @@ fn kind_of(path: &Path) -> Option<StoreKind> {
     }
 }
 
-/// Versions and ciphers. Of those that Java has, the old ones are not built.
+/// TLS versions and cipher suites. Java's legacy ones are not supported.
 fn protocol(given: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, ConfigError> {
     let (one, several) = (side.key("protocol"), side.key("enabledProtocols"));
     let key = if given.is_given(several) { several } else { one };
@@ -156,24 +156,24 @@ fn protocol(given: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<Str
     const OLD: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
     let is_new = |name: &str| matches!(name, "TLSv1.2" | "TLSv1.3") || name == "TLS" && key == one;
     if named.iter().any(|name| !is_new(name) && !OLD.contains(&name.as_str())) {
-        return Err(given.wrong(key, "should name TLSv1.2, TLSv1.3 or both"));
+        return Err(given.wrong(key, "must list TLSv1.2, TLSv1.3 or both"));
     }
     let old: Vec<&str> = named.iter().map(String::as_str).filter(|name| !is_new(name)).collect();
     if !old.is_empty() {
-        warnings.push(format!("{key}: {} is too weak, and not built", old.join(", ")));
+        warnings.push(format!("{key}: ignoring insecure, unsupported protocols: {}", old.join(", ")));
     }
-    // As in Java, the former is no limit for those who call.
+    // As in Java, `protocol` does not restrict the versions of incoming connections.
     let speaks = |version: &str| named.is_empty() || key == one || named.iter().any(|name| name == version);
     let (tls12, tls13) = (speaks("TLSv1.2"), speaks("TLSv1.3"));
     if !tls12 && !tls13 {
-        return Err(given.wrong(key, "should name TLSv1.2, TLSv1.3 or both"));
+        return Err(given.wrong(key, "must list TLSv1.2, TLSv1.3 or both"));
     }
     let ciphers = side.key("ciphersuites");
     let names: Vec<String> = list(ciphers).collect();
     let (protocol, left_out) = ProtocolSettings::for_java(tls12, tls13, &names.iter().map(String::as_str).collect::<Vec<_>>())
         .map_err(|error| given.wrong(ciphers, &format!("cannot be used: {error}")))?;
     if !left_out.is_empty() {
-        warnings.push(format!("{ciphers}: unsupported cipher suites are left out: {}", left_out.join(", ")));
+        warnings.push(format!("{ciphers}: ignoring unsupported cipher suites: {}", left_out.join(", ")));
     }
     Ok(protocol)
 }

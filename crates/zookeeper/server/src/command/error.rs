@@ -1,4 +1,4 @@
-//! Configuration errors. Every message names the key, the value, the line and what would be right.
+//! Configuration errors. Each message gives the key, the value, the line and the expected value.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -9,41 +9,38 @@ pub(super) const USAGE: &str = "usage: quorate zookeeper ZOO.CFG
 /// Where a key and its value came from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum KeySource {
-    /// On a line of a file.
+    /// A file and line number.
     Line(PathBuf, usize),
-    /// In this variable of the environment.
+    /// An environment variable.
     Variable(String),
-    /// On the command line: the number of the argument.
+    /// The position of a command-line argument.
     Argument(usize),
 }
 
 /// An error that keeps a server from starting.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum ConfigError {
-    /// The command line is none.
+    /// Invalid command line.
     Usage(String),
     /// A file cannot be read.
     File {
-        /// Which.
         path: PathBuf,
-        /// Why.
         why: String,
     },
-    /// A key or its value is wrong.
+    /// Invalid key or value.
     At {
-        /// Where.
         place: KeySource,
-        /// What is wrong, as a sentence without its end.
+        /// Has no trailing period.
         sentence: String,
     },
-    /// Several lines, or none, do not make sense together.
+    /// Conflicting or missing settings.
     Rule(String),
-    /// The folder for the data cannot be used.
+    /// The data directory is unusable.
     Folder(String),
 }
 
 impl ConfigError {
-    /// Java's exit code: 2 for invalid arguments or configuration, 3 for the data folder.
+    /// Java's exit code: 2 for invalid arguments or configuration, 3 for the data directory.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
             ConfigError::Folder(_) => 3,
@@ -66,7 +63,7 @@ impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ConfigError::Usage(why) => write!(f, "{why}\n{USAGE}"),
-            ConfigError::File { path, why } => write!(f, "cannot use the file {}: {why}", path.display()),
+            ConfigError::File { path, why } => write!(f, "failed to load {}: {why}", path.display()),
             ConfigError::At { place, sentence } => write!(f, "{place}: {sentence}"),
             ConfigError::Rule(sentence) | ConfigError::Folder(sentence) => f.write_str(sentence),
         }

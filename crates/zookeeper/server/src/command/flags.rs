@@ -1,8 +1,9 @@
-//! The system properties on the Java server's command line: `-Dzookeeper.KEY=VALUE`, as the JDK and the start scripts assemble them.
+//! The system properties on the Java server's command line: `-Dzookeeper.KEY=VALUE`, as the JDK and the start scripts assemble
+//! them.
 //!
 //! ```text
-//!   $ZOOCFGDIR, or the folder of zoo.cfg:  zookeeper-env.sh, then java.env     scripts, which set variables
-//!   java … $SERVER_JVMFLAGS $JVMFLAGS …                                        of two that say the same the latter counts
+//!   $ZOOCFGDIR, or the directory of zoo.cfg:  zookeeper-env.sh, then java.env     scripts that set variables
+//!   java … $SERVER_JVMFLAGS $JVMFLAGS …                                           the last duplicate wins
 //! ```
 
 mod options;
@@ -37,7 +38,7 @@ const VARIABLES: [(&str, Syntax); 13] = [
 const FILE_DEPTH_MAX: usize = 2;
 /// The scripts that zkEnv.sh reads, in its order.
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
-/// zkServer.sh makes a flag of it.
+/// zkServer.sh translates this variable into a flag.
 const NO_AUTOCREATE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";
 
 /// How a variable is split into options.
@@ -55,11 +56,11 @@ pub(super) struct SystemPropertyFlag {
     pub(super) name: String,
     pub(super) value: String,
     pub(super) place: KeySource,
-    /// It stands in a part of a script that is not always run.
+    /// Whether the flag is set in a conditionally executed part of a script.
     pub(super) conditional: bool,
 }
 
-/// All flags, in Java's order, and warnings about the places that were searched for them.
+/// All flags, in Java's order, and warnings about their sources.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct SystemPropertyFlags {
     pub(super) flags: Vec<SystemPropertyFlag>,
@@ -68,7 +69,7 @@ pub(super) struct SystemPropertyFlags {
     pub(super) java_home: Option<String>,
 }
 
-/// Reads what zkServer.sh would hand on for a zoo.cfg in `folder`. `variable` gives variables of the environment.
+/// Collects the flags that zkServer.sh would pass for a zoo.cfg in `dir`. `env_var` looks up environment variables.
 pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
     let folder = variable("ZOOCFGDIR").map(PathBuf::from).or_else(|| folder.map(Path::to_owned));
     let mut script = ShellVariables::new(variable);
@@ -139,10 +140,10 @@ mod tests {
     use super::*;
     use std::fs;
 
-    /// What the flags are with this java.env and these variables: `NAME=VALUE@PLACE`, with ? behind what depends on a condition.
+    /// Formats the resulting flags as `NAME=VALUE@LOCATION`, with a `?` suffix if conditional.
     fn flags(java_env: &str, variables: &[(&str, &str)]) -> Vec<String> {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        fs::write(folder.path().join("java.env"), java_env).expect("a file");
+        let folder = tempfile::tempdir().expect("create temp dir");
+        fs::write(folder.path().join("java.env"), java_env).expect("write java.env");
         let variable = |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
         let read = read(Some(folder.path()), &variable).unwrap_or_else(|fault| panic!("{java_env}: {fault}"));
         let told = |flag: SystemPropertyFlag| {
@@ -203,32 +204,32 @@ mod tests {
 
     #[test]
     fn the_folder_is_that_of_the_script() {
-        let (beside, named) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
-        fs::write(beside.path().join("java.env"), "JVMFLAGS=-Da=1").expect("a file");
-        fs::write(named.path().join("zookeeper-env.sh"), "JVMFLAGS=-Da=2").expect("a file");
+        let (beside, named) = (tempfile::tempdir().expect("create temp dir"), tempfile::tempdir().expect("create temp dir"));
+        fs::write(beside.path().join("java.env"), "JVMFLAGS=-Da=1").expect("write java.env");
+        fs::write(named.path().join("zookeeper-env.sh"), "JVMFLAGS=-Da=2").expect("write zookeeper-env.sh");
         let path = named.path().display().to_string();
-        let read = read(Some(beside.path()), &|name| (name == "ZOOCFGDIR").then(|| path.clone())).expect("a file");
+        let read = read(Some(beside.path()), &|name| (name == "ZOOCFGDIR").then(|| path.clone())).expect("read flags");
         assert_eq!(read.flags.iter().map(|flag| flag.value.as_str()).collect::<Vec<_>>(), ["2"]);
     }
 
-    /// A script may be cut off anywhere. That is either reported or harmless, and parsing always ends.
+    /// Parsing may fail on a truncated script, but must not panic or hang.
     #[test]
     fn half_a_script_is_no_trap() {
         let text = "if [ -n \"${A:-'x y'}\" ]; then export JVMFLAGS+=\" -Da=$(b \"`c`\") ${D%%*}\\\n\" & fi\nf() { . ./é; }; unset A | case $1 in";
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let halves = text.char_indices().flat_map(|(at, _)| [&text[..at], &text[at..]]);
         for half in halves {
-            fs::write(folder.path().join("java.env"), half).expect("a file");
+            fs::write(folder.path().join("java.env"), half).expect("write java.env");
             let _either = read(Some(folder.path()), &|name| Some(name.to_lowercase()).filter(|_| name == "JVMFLAGS"));
         }
     }
 
     #[test]
     fn a_quote_that_does_not_end_is_named() {
-        let folder = tempfile::tempdir().expect("a folder");
-        fs::write(folder.path().join("java.env"), "A=1\nexport JVMFLAGS=\"-Da=1\nB=2\n").expect("a file");
+        let folder = tempfile::tempdir().expect("create temp dir");
+        fs::write(folder.path().join("java.env"), "A=1\nexport JVMFLAGS=\"-Da=1\nB=2\n").expect("write java.env");
         let fault = read(Some(folder.path()), &|_| None).unwrap_err().to_string();
-        assert!(fault.ends_with("java.env, line 2: the quote \" should end somewhere"), "{fault}");
+        assert!(fault.ends_with("java.env, line 2: unmatched \""), "{fault}");
     }
 
     #[test]

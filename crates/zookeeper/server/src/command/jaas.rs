@@ -1,9 +1,10 @@
-//! Parses jaas.conf, which sets how Java programs log in and which users they accept (`com.sun.security.auth.login.ConfigFile`).
+//! Parses jaas.conf, which holds the credentials of a Java program and the users it accepts
+//! (`com.sun.security.auth.login.ConfigFile`).
 //!
 //! ```text
-//! Server {                                                       // a section for each program or purpose
+//! Server {                                                       // one section per login context
 //!     org.apache.zookeeper.server.auth.DigestLoginModule required
-//!     user_bob="his password";
+//!     user_bob="secret";
 //! };
 //! ```
 
@@ -35,20 +36,20 @@ pub(super) struct Section {
 /// A login module and its options.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct LoginModule {
-    /// Its class in Java.
+    /// The Java class name.
     pub(super) class: String,
     pub(super) options: Vec<(String, String)>,
     pub(super) place: KeySource,
 }
 
 impl LoginModule {
-    /// An option's value. Of two the latter counts.
+    /// Returns an option's value. The last duplicate wins.
     pub(super) fn option(&self, name: &str) -> Option<&str> {
         self.options.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 }
 
-/// Reads the files that the JDK would read. `None`: there are none.
+/// Reads the files that the JDK would read. Returns `None` if there are none.
 pub(super) fn read(given: &ConfiguredValues) -> Result<Option<JaasConfig>, ConfigError> {
     let files = locate::locate(given)?;
     let properties = files.expands_properties.then_some(&given.system_properties);
@@ -71,7 +72,7 @@ fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Resu
     let mut reader = Reader { path, properties, rest: &text, line: 1 };
     let mut sections = Vec::new();
     while let Some(word) = reader.next()? {
-        let Token::Word(name) = word else { return Err(reader.expected("the name of a section")) };
+        let Token::Word(name) = word else { return Err(reader.expected("a section name")) };
         reader.sign('{', &format!("{{ behind {name}"))?;
         let mut modules = Vec::new();
         loop {
@@ -81,7 +82,7 @@ fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Resu
                 _ => return Err(reader.expected("a login module or }")),
             }
         }
-        reader.sign(';', "; behind }")?;
+        reader.sign(';', "; after }")?;
         sections.push(Section { name, modules });
     }
     Ok(sections)
@@ -89,43 +90,43 @@ fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Resu
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Token {
-    /// With quotes or without.
+    /// A quoted or unquoted word.
     Word(String),
     Sign(char),
 }
 
 struct Reader<'a> {
     path: &'a Path,
-    /// `None`: `${name}` is not expanded.
+    /// `None` disables `${name}` expansion.
     properties: Option<&'a SystemProperties>,
     rest: &'a str,
     line: usize,
 }
 
 impl Reader<'_> {
-    /// What stands between a module's class and its semicolon.
+    /// Parses the control flag and options that follow a module's class name.
     fn module(&mut self, class: String) -> Result<LoginModule, ConfigError> {
         const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
         let place = self.place();
         match self.next()? {
             Some(Token::Word(flag)) if FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) => {}
-            _ => return Err(self.expected(&format!("required, requisite, sufficient or optional behind {class}"))),
+            _ => return Err(self.expected(&format!("required, requisite, sufficient or optional after {class}"))),
         }
         let mut options = Vec::new();
         loop {
             match self.next()? {
                 Some(Token::Sign(';')) => return Ok(LoginModule { class, options, place }),
                 Some(Token::Word(key)) => {
-                    self.sign('=', &format!("= behind {key}"))?;
+                    self.sign('=', &format!("= after {key}"))?;
                     let Some(Token::Word(value)) = self.next()? else {
-                        return Err(self.expected(&format!("a value in quotes for {key}")));
+                        return Err(self.expected(&format!("a quoted value for {key}")));
                     };
                     let value = self
                         .expand(value)
                         .map_err(|why| ConfigError::At { place: self.place(), sentence: format!("{key}: {why}") })?;
                     options.push((key, value));
                 }
-                _ => return Err(self.expected("an option such as user_bob=\"password\", or ; behind the last one")),
+                _ => return Err(self.expected("an option such as user_bob=\"password\", or ; after the last option")),
             }
         }
     }
@@ -145,7 +146,7 @@ impl Reader<'_> {
     }
 
     fn expected(&self, right: &str) -> ConfigError {
-        ConfigError::At { place: self.place(), sentence: format!("there should be {right}") }
+        ConfigError::At { place: self.place(), sentence: format!("expected {right}") }
     }
 
     fn next(&mut self) -> Result<Option<Token>, ConfigError> {
@@ -166,7 +167,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Passes over blanks and comments.
+    /// Skips whitespace and comments.
     fn skip(&mut self) {
         loop {
             let text = self.rest.trim_start_matches(|c: char| c <= ' ' || c.is_whitespace());
@@ -188,7 +189,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A text in quotes, with Java's escapes.
+    /// Parses a quoted string with Java's escapes.
     fn quoted(&mut self, quote: char) -> Result<String, ConfigError> {
         let mut word = String::new();
         let mut letters = self.rest[1..].char_indices().peekable();
@@ -222,7 +223,7 @@ impl Reader<'_> {
                 letter => word.push(letter),
             }
         }
-        Err(self.expected(&format!("another {quote} on this line, where the text ends")))
+        Err(self.expected(&format!("a closing {quote} before the end of the line")))
     }
 }
 
@@ -256,23 +257,23 @@ mod tests {
     #[test]
     fn what_is_missing_is_named_with_its_line() {
         for (text, fault) in [
-            ("Server\n  X required;\n};", "jaas.conf, line 2: there should be { behind Server"),
+            ("Server\n  X required;\n};", "jaas.conf, line 2: expected { behind Server"),
             (
                 "Server {\n  X\n  user_a=\"b\";\n};",
-                "jaas.conf, line 3: there should be required, requisite, sufficient or optional behind X",
+                "jaas.conf, line 3: expected required, requisite, sufficient or optional after X",
             ),
             (
                 "Server {\n X required\n user_a=\"b\"\n};",
-                "jaas.conf, line 4: there should be an option such as user_bob=\"password\", or ; behind the last one",
+                "jaas.conf, line 4: expected an option such as user_bob=\"password\", or ; after the last option",
             ),
             (
                 "Server { X required user_a=\"b; };\n",
-                "jaas.conf, line 1: there should be another \" on this line, where the text ends",
+                "jaas.conf, line 1: expected a closing \" before the end of the line",
             ),
-            ("Server { X required user_a=; };", "jaas.conf, line 1: there should be a value in quotes for user_a"),
-            ("Server { X required; }", "jaas.conf, line 1: there should be ; behind }"),
-            ("Server { X required;", "jaas.conf, line 1: there should be a login module or }"),
-            ("{", "jaas.conf, line 1: there should be the name of a section"),
+            ("Server { X required user_a=; };", "jaas.conf, line 1: expected a quoted value for user_a"),
+            ("Server { X required; }", "jaas.conf, line 1: expected ; after }"),
+            ("Server { X required;", "jaas.conf, line 1: expected a login module or }"),
+            ("{", "jaas.conf, line 1: expected a section name"),
         ] {
             assert_eq!(parsed(text), Err(fault.to_owned()), "{text}");
         }

@@ -1,4 +1,4 @@
-//! Kerberos, as jaas.conf asks for it: the options of Java's `Krb5LoginModule`.
+//! Kerberos settings from jaas.conf: the options of Java's `Krb5LoginModule`.
 
 use super::error::ConfigError;
 use super::jaas::LoginModule;
@@ -23,15 +23,15 @@ pub(super) fn use_krb5_conf(given: &ConfiguredValues) -> Result<(), ConfigError>
     let error = super::process::this_program().map_or_else(|error| error, |mut program| program.env(VARIABLE, file).exec());
     Err(given.wrong(
         KRB5_CONF,
-        &format!("should come with {VARIABLE}={file} in the environment, which cannot be set from here: {error}"),
+        &format!("requires {VARIABLE}={file} in the environment, and re-executing with it failed: {error}"),
     ))
 }
 
-/// The library would go on without a word if that file is missing.
+/// The Kerberos library would silently ignore a missing file.
 pub(super) fn check_krb5_conf(given: &ConfiguredValues) -> Result<(), ConfigError> {
     match std::fs::File::open(given.text(KRB5_CONF)) {
         Err(error) if given.is_given(KRB5_CONF) => {
-            Err(given.wrong(KRB5_CONF, &format!("should name a file that can be read: {error}")))
+            Err(given.wrong(KRB5_CONF, &format!("is not readable: {error}")))
         }
         _ => Ok(()),
     }
@@ -45,19 +45,19 @@ pub(super) fn for_clients(given: &ConfiguredValues, module: &LoginModule) -> Res
     Ok(ClientKerberosSettings {
         acceptor,
         rules: NameRules::parse(given.text(RULES), realm).map_err(|right| given.wrong(RULES, &right))?,
-        // Java: `SaslServerCallbackHandler.isSystemPropertyTrue`, for which `TRUE` is not. Names have to be the same on all servers.
+        // Case-sensitive, like Java's `SaslServerCallbackHandler.isSystemPropertyTrue`: all servers must derive the same names.
         removes_host: given.text("kerberos.removeHostFromPrincipal") == "true",
         removes_realm: given.text("kerberos.removeRealmFromPrincipal") == "true",
     })
 }
 
-/// For a section at which others log in.
+/// Builds the acceptor for a section that authenticates incoming connections.
 pub(super) fn acceptor(module: &LoginModule) -> Result<Acceptor, ConfigError> {
-    let right = "Krb5LoginModule should have useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are checked with the service's key";
+    let right = "Krb5LoginModule requires useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are verified with the service key";
     keys(module)?.map(Acceptor).ok_or_else(|| wrong(module, right))
 }
 
-/// For the section with which this server logs in to others.
+/// Builds the initiator with which this server authenticates to its peers.
 pub(super) fn own(
     given: &ConfiguredValues,
     module: &LoginModule,
@@ -67,42 +67,42 @@ pub(super) fn own(
         (true, keys) => Initiator::with_cache(module.option("ticketCache"), module.option("principal"), keys)
             .map_err(|fault| wrong(module, fault))?,
         (false, Some(keys)) => Initiator::with_keys(keys),
-        (false, None) => return Err(wrong(module, "Krb5LoginModule should have useKeyTab=true or useTicketCache=true")),
+        (false, None) => return Err(wrong(module, "Krb5LoginModule requires useKeyTab=true or useTicketCache=true")),
     };
-    // A ticket may still come.
-    warnings.extend(initiator.lacks().map(|fault| format!("{}: this server cannot log in to others now: {fault}", module.place)));
+    // Only warn: a ticket may be obtained later.
+    warnings.extend(initiator.lacks().map(|fault| format!("{}: cannot currently authenticate to peers: {fault}", module.place)));
     Ok(PeerInitiator::new(initiator, given.text(SERVICE).to_owned()))
 }
 
-/// What `quorate check` says of it.
+/// The Kerberos lines of `quorate check`.
 pub(super) fn facts(config: &Config) -> Vec<(&'static str, String)> {
     let mut facts = Vec::new();
     facts.extend(
-        config.client_kerberos.iter().map(|clients| format!("clients show tickets for {}", clients.acceptor.0.principal())),
+        config.client_kerberos.iter().map(|clients| format!("clients present tickets for {}", clients.acceptor.0.principal())),
     );
     if let Some(logins) = &config.peer_logins {
         if let AcceptedPeerCredentials::Kerberos(tickets) = &logins.others {
-            facts.push(format!("servers show tickets for {}", tickets.principal()));
+            facts.push(format!("peers present tickets for {}", tickets.principal()));
         }
         if let Some(OwnLoginCredentials::Kerberos(own)) = &logins.own {
             let others = config.ensemble.servers.iter().filter(|(id, _)| id.0 != config.id);
             let services = others.filter_map(|(id, server)| {
                 Some(format!("{} (server.{})", own.service_at(&server.addresses.first()?.host), id.0))
             });
-            let who = own.principal().unwrap_or("whoever is in the ticket cache");
-            facts.push(format!("this server is {who}, and asks for tickets for {}", services.collect::<Vec<_>>().join(", ")));
+            let who = own.principal().unwrap_or("the principal in the ticket cache");
+            facts.push(format!("this server authenticates as {who} and requests tickets for {}", services.collect::<Vec<_>>().join(", ")));
         }
     }
     facts.into_iter().map(|fact| ("Kerberos", fact)).collect()
 }
 
-/// `None`: it is not to use any.
+/// Returns `None` unless `useKeyTab` is set.
 fn keys(module: &LoginModule) -> Result<Option<KeytabPathAndPrincipal>, ConfigError> {
     if !is(module, "useKeyTab") {
         return Ok(None);
     }
     let (Some(keytab), Some(principal)) = (module.option("keyTab"), module.option("principal")) else {
-        return Err(wrong(module, "useKeyTab=true should come with keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
+        return Err(wrong(module, "useKeyTab=true requires keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
     };
     let path = ["FILE:", "file:"].iter().find_map(|kind| keytab.strip_prefix(kind)).unwrap_or(keytab);
     KeytabPathAndPrincipal::find(Path::new(path), principal).map(Some).map_err(|fault| wrong(module, fault))

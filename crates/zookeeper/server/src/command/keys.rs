@@ -1,9 +1,12 @@
-//! Every key of ZooKeeper 3.9's zoo.cfg: one table, from which the file and docs/reference/ are read. Keys that Java turns into system
-//! properties (`snapCount` into `zookeeper.snapCount`) stand in it by the names that they have in the file.
+//! The table of all zoo.cfg keys of ZooKeeper 3.9, which drives both the parser and docs/reference/. Keys that Java turns into
+//! system properties (`snapCount` into `zookeeper.snapCount`) are listed under their zoo.cfg names.
 //!
-//! A key is *built*: it does what Java's does; or it is *warned* of: it is not built, and ignoring it does no harm to data or access,
-//! nor to the other servers, be they Java's; the log says so once; or it is *refused*: it is not built, and ignoring it could do such
-//! harm, so a server that is given it does not start. Both of the latter count only when the value differs from Java's default.
+//! - A *supported* key behaves as in Java.
+//! - An *ignored* key is not supported, and ignoring it cannot harm data, access control or other servers, including Java ones.
+//!   It logs one warning.
+//! - A *rejected* key is not supported, and ignoring it could cause such harm. The server fails to start.
+//!
+//! Warnings and rejections apply only to values that differ from Java's default.
 
 mod ensemble;
 mod files;
@@ -18,47 +21,44 @@ mod tuning;
 use super::value::ValueKind;
 pub(super) use security::{BUILT_IN_PROVIDERS, SASL_PROVIDER, X509_PROVIDER};
 
-/// One key, or a family of them.
+/// A key, or a family of keys with a common prefix.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ZooCfgKey {
-    /// As in the file. A family ends with `.*`.
+    /// The name in zoo.cfg. A family ends with `.*`.
     pub(super) name: &'static str,
-    /// What its values look like.
     pub(super) kind: ValueKind,
-    /// Java's default, as text. Empty: not set.
+    /// Java's default, or empty if there is none.
     pub(super) default: &'static str,
-    /// What becomes of it here.
     pub(super) state: KeySupport,
-    /// Where Java looks for it.
     pub(super) place: JavaKeyLookup,
 }
 
-/// Where Java looks for a setting.
+/// The sources from which Java reads a setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum JavaKeyLookup {
-    /// In the file, and among the flags as `-Dzookeeper.KEY`. The file wins: what it says becomes the system property.
+    /// zoo.cfg and `-Dzookeeper.KEY`. The file wins, because its value overwrites the system property.
     Both,
-    /// In the file alone.
+    /// Only zoo.cfg.
     File,
-    /// Among the flags alone, as `-DKEY`: what the file says becomes `zookeeper.KEY`, which nobody reads. Here the file counts, too.
+    /// Only `-DKEY`: Java turns a zoo.cfg entry into `zookeeper.KEY`, which it never reads. Quorate also honors the file.
     Flags,
-    /// Likewise. But here the file counts only for a server that stands alone: in an ensemble all servers have to go by the same
-    /// value, and Java's go by that of the flags.
+    /// Like `Flags`, but Quorate honors the file only in standalone mode. All servers of an ensemble must use the same value, and
+    /// Java servers use the flag.
     FlagsOfAll,
 }
 
-/// How far Quorate supports a key.
+/// Quorate's level of support for a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum KeySupport {
-    /// It does what Java's does.
+    /// Behaves as in Java.
     Built,
-    /// It does a part of what Java's does; which, and why the rest does no harm.
+    /// The text describes the supported part, and why omitting the rest is safe.
     Partly(&'static str),
-    /// Java does not have it, and ignores it; what it is for.
+    /// A Quorate extension, which Java ignores. The text gives its purpose.
     Ours(&'static str),
-    /// Not built; why ignoring it does no harm.
+    /// Not supported. The text explains why ignoring the key is safe.
     Warned(&'static str),
-    /// Not built; why ignoring it could endanger data or access.
+    /// Not supported. The text explains how ignoring the key could endanger data or access control.
     Refused(&'static str),
 }
 
@@ -88,8 +88,8 @@ impl ZooCfgKey {
         self
     }
 
-    /// Whether Java goes on with the default where a value is none: it does with numbers that it takes from system properties. What is not
-    /// the word that it looks for is the opposite of it, and where it looks for yes or no, and for the admin server, that is the default.
+    /// Whether Java falls back to the default on an invalid value. It does for numeric system properties. It also compares yes/no
+    /// keys and `admin.enableServer` only against the non-default value, so anything else means the default.
     pub(super) fn is_passed_over(&self) -> bool {
         self.place != JavaKeyLookup::File
             && (matches!(self.kind, ValueKind::Number(..) | ValueKind::Fraction | ValueKind::YesNo)
@@ -97,7 +97,7 @@ impl ZooCfgKey {
             && matches!(self.state, KeySupport::Built | KeySupport::Partly(_) | KeySupport::Warned(_))
     }
 
-    /// The beginning of the names of a family.
+    /// The common prefix of a key family.
     fn prefix(&self) -> Option<&'static str> {
         self.name.strip_suffix('*')
     }
@@ -118,20 +118,19 @@ pub(super) const SECTIONS: [(&str, &[ZooCfgKey]); 10] = [
     ("TLS for clients", tls::FOR_CLIENTS),
     ("TLS between servers", tls::BETWEEN_SERVERS),
     ("Tuning", tuning::KEYS),
-    ("Java's own", jvm_only::KEYS),
+    ("Java-specific", jvm_only::KEYS),
 ];
 
-/// A key that Java takes from the file alone.
+/// A key that Java reads only from zoo.cfg.
 const fn file_key(name: &'static str, kind: ValueKind, default: &'static str) -> ZooCfgKey {
     key(name, kind, default).at(JavaKeyLookup::File)
 }
 
-/// Every key.
 pub(super) fn all() -> impl Iterator<Item = &'static ZooCfgKey> {
     SECTIONS.iter().flat_map(|(_, keys)| keys.iter())
 }
 
-/// The key of this name, or the family that it belongs to.
+/// Looks up a key by exact name, then by family prefix.
 pub(super) fn find(name: &str) -> Option<&'static ZooCfgKey> {
     let family =
         || all().find(|key| key.prefix().is_some_and(|prefix| name.strip_prefix(prefix).is_some_and(|rest| !rest.is_empty())));
@@ -154,7 +153,7 @@ mod tests {
     fn no_key_stands_in_the_table_twice() {
         let mut names = BTreeSet::new();
         for key in all() {
-            assert!(names.insert(key.name), "{} stands twice", key.name);
+            assert!(names.insert(key.name), "duplicate key {}", key.name);
         }
     }
 
@@ -181,7 +180,7 @@ mod tests {
             "DigestAuthenticationProvider.enabled",
             "authProvider.sasl",
         ] {
-            let key = find(name).expect("Java has it");
+            let key = find(name).expect("key is in the table");
             assert!(!matches!(key.state, KeySupport::Warned(_)), "{name}");
         }
     }

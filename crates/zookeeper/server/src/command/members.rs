@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zookeeper_wire::config::Ensemble;
 
-/// Everybody. Without servers: the server stands alone.
+/// Reads and validates the membership. An empty one means standalone mode.
 pub(super) fn ensemble(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Ensemble, ConfigError> {
     let ensemble = match dynamic_file(given)? {
         Some(path) => of_dynamic_file(&path)?,
@@ -18,7 +18,7 @@ pub(super) fn ensemble(given: &ConfiguredValues, warnings: &mut Vec<String>) -> 
     if !given.is("multiAddress.enabled")
         && let Some((id, server)) = ensemble.servers.iter().find(|(_, server)| server.addresses.len() > 1)
     {
-        let sentence = format!("server.{}={server} has several addresses, for which multiAddress.enabled should be true", id.0);
+        let sentence = format!("server.{}={server} has multiple addresses, which requires multiAddress.enabled=true", id.0);
         return Err(ConfigError::Rule(sentence));
     }
     let voters = ensemble.configuration().voters.len();
@@ -26,23 +26,24 @@ pub(super) fn ensemble(given: &ConfiguredValues, warnings: &mut Vec<String>) -> 
     let standalone_allowed = given.is("standaloneEnabled");
     match voters {
         0 if observers > 0 => {
-            Err(ConfigError::Rule("all servers are observers, and somebody should be a participant".to_owned()))
+            Err(ConfigError::Rule("all servers are observers: at least one must be a participant".to_owned()))
         }
         0 if !standalone_allowed => {
-            Err(ConfigError::Rule("standaloneEnabled=false, so there should be a line server.N for each server".to_owned()))
+            Err(ConfigError::Rule("standaloneEnabled=false requires a server.N line for each server".to_owned()))
         }
         0 => Ok(Ensemble::default()),
         1 if standalone_allowed && observers > 0 => Err(ConfigError::Rule(
-            "one participant and observers: standaloneEnabled should be false for them to find each other".to_owned(),
+            "a single participant with observers requires standaloneEnabled=false".to_owned(),
         )),
         1 if standalone_allowed => {
             warnings
-                .push("one server is named, so it stands alone; with standaloneEnabled=false others could join it".to_owned());
+                .push("only one server is configured, running in standalone mode; set standaloneEnabled=false to let others \
+                     join".to_owned());
             Ok(Ensemble { servers: ensemble.servers, ..Ensemble::default() })
         }
         _ => {
             if voters == 2 {
-                warnings.push("of two participants none may fail; three tolerate the failure of one".to_owned());
+                warnings.push("two participants cannot tolerate any failure; use three to tolerate one".to_owned());
             } else if voters % 2 == 0 {
                 warnings.push(format!("{voters} participants tolerate no more failures than {}", voters - 1));
             }
@@ -57,20 +58,20 @@ pub(super) fn is_distributed(given: &ConfiguredValues, ensemble: &Ensemble) -> b
     !ensemble.servers.is_empty() && (!given.is("standaloneEnabled") || ensemble.configuration().voters.len() > 1)
 }
 
-/// The file with the members, if they are not in zoo.cfg.
+/// The path of `dynamicConfigFile`, if set.
 fn dynamic_file(given: &ConfiguredValues) -> Result<Option<PathBuf>, ConfigError> {
     if !given.is_given("dynamicConfigFile") {
         return Ok(None);
     }
     let path = PathBuf::from(given.text("dynamicConfigFile"));
     if let Some(member) = given.members().first() {
-        let sentence = format!("{} should be in {}, where dynamicConfigFile says that it is", member.key, path.display());
+        let sentence = format!("{} must be in {} because dynamicConfigFile is set", member.key, path.display());
         return Err(given.fault(member.line, sentence));
     }
     Ok(Some(path))
 }
 
-/// What a server must know to have its list changed while it runs.
+/// The settings for dynamic reconfiguration, or `None` if it is disabled.
 pub(super) fn reconfig(given: &ConfiguredValues, present: &Ensemble) -> Result<Option<ReconfigSettings>, ConfigError> {
     let next = given.file().map(|file| PathBuf::from(format!("{}.dynamic.next", file.display())));
     let pending = next.as_ref().filter(|next| next.exists()).map(|next| pending(next)).transpose()?;
@@ -84,17 +85,17 @@ pub(super) fn reconfig(given: &ConfiguredValues, present: &Ensemble) -> Result<O
             voters_min,
         }));
     }
-    // Only a server with reconfig enabled can find out which of the two lists is in force.
+    // Only a server with reconfig enabled can determine which of the two memberships is active.
     match (next, pending) {
         (Some(next), Some(_)) => Err(ConfigError::Rule(format!(
-            "{} says that the servers were being changed when this one stopped, so reconfigEnabled should be true",
+            "{} shows that a reconfig was in progress when this server stopped: set reconfigEnabled=true",
             next.display()
         ))),
         _ => Ok(None),
     }
 }
 
-/// A change of the servers that was begun, and may not be committed.
+/// Loads a proposed membership, which may not be committed.
 fn pending(path: &Path) -> Result<Ensemble, ConfigError> {
     collect(&load(path)?, |line, sentence| ConfigError::At { place: KeySource::Line(path.to_owned(), line), sentence })
 }
@@ -111,7 +112,7 @@ fn of_dynamic_file(path: &Path) -> Result<Ensemble, ConfigError> {
     let fault = |line, sentence| ConfigError::At { place: KeySource::Line(path.to_owned(), line), sentence };
     let properties = load(path)?;
     if let Some(version) = properties.iter().find(|property| property.key == "version") {
-        return Err(fault(version.line, "version should be the end of the file's name, and not stand in it".to_owned()));
+        return Err(fault(version.line, "version is not allowed in a dynamic configuration file: it belongs in the file name suffix".to_owned()));
     }
     let mut ensemble = collect(&properties, fault)?;
     // zoo.cfg.dynamic.100000000 is version 0x100000000; a name that does not end with a number is version 0.
@@ -125,7 +126,7 @@ fn collect(properties: &[Property], fault: impl Fn(usize, String) -> ConfigError
     let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
     for Property { key, value, line } in properties {
         if let Some(earlier) = lines.insert(key, *line) {
-            return Err(fault(*line, format!("{key} is already on line {earlier}, and should be there once")));
+            return Err(fault(*line, format!("duplicate key {key}, first set on line {earlier}")));
         }
         ensemble.take(key, value).map_err(|why| fault(*line, format!("{key}: {why}")))?;
     }

@@ -7,7 +7,7 @@ pub(super) fn variable(name: &str) -> Option<String> {
     std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).filter(|value| !value.is_empty())
 }
 
-/// This program, called as it was.
+/// A command that re-runs this executable with the same arguments.
 pub(super) fn this_program() -> std::io::Result<Command> {
     let mut arguments = std::env::args_os();
     let mut program = Command::new(std::env::current_exe()?);

@@ -4,21 +4,20 @@
 //! # a comment          ! another
 //! key=value            key : value          key value          key
 //! key = the value \
-//!       goes on        (the blanks before "goes" do not count)
+//!       continues      (leading whitespace is ignored)
 //! a\ key\:=a\tvalue\u0021
 //! ```
 //!
-//! As Java does, bytes are taken for ISO 8859-1: what is beyond ASCII is to be written as `\uXXXX`.
+//! As in Java, the input is decoded as ISO 8859-1, so non-ASCII characters should be written as `\uXXXX`.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// A line's key and value.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Property {
     pub(super) key: String,
     pub(super) value: String,
-    /// Its number, from 1; of a line that goes on, the first.
+    /// The 1-based line number at which the property starts.
     pub(super) line: usize,
 }
 
@@ -28,7 +27,7 @@ pub(super) struct BadEscape {
     pub(super) line: usize,
 }
 
-/// Every property, in the order of the file, repeated ones too. Blanks around keys and values do not count, as for ZooKeeper.
+/// Returns all properties in file order, including duplicates. Keys and values are trimmed, as in ZooKeeper.
 pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Property>, BadEscape> {
     let text: String = bytes.iter().map(|&byte| byte as char).collect();
     let mut properties = Vec::new();
@@ -41,7 +40,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Property>, BadEscape> {
     Ok(properties)
 }
 
-/// Lines without comments and blank ones, those that go on joined, each with the number of its first.
+/// Drops comments and blank lines and joins continuation lines. Each result has its starting line number.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let unified = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut lines = unified.split('\n').zip(1..);
@@ -51,7 +50,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
         if whole.is_empty() || whole.starts_with(['#', '!']) {
             continue;
         }
-        // A line goes on if it ends with a backslash that is not itself escaped.
+        // An unescaped trailing backslash continues the line.
         while whole.chars().rev().take_while(|&c| c == '\\').count() % 2 == 1 {
             whole.pop();
             match lines.next() {
@@ -64,7 +63,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
     logical
 }
 
-/// A line's key, which ends at the first `=`, `:` or blank that is not escaped, and its value.
+/// Splits a line into key and value at the first unescaped `=`, `:` or whitespace.
 fn split(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let end = line.find(|c: char| {
@@ -96,16 +95,16 @@ fn unescape(text: &str) -> Option<String> {
             Some('r') => 0xd,
             Some('f') => 0xc,
             Some('u') => unit(&mut chars)?,
-            // Whatever else is escaped stands for itself; a backslash at the very end for nothing.
+            // Any other escaped character is literal. A trailing backslash is dropped.
             Some(other) => other as u16,
             None => break,
         });
     }
-    // Java's strings are made of such units; two of them may be one character.
+    // Java strings are UTF-16, so two escapes may form a surrogate pair.
     Some(String::from_utf16_lossy(&plain))
 }
 
-/// The four digits of `\uXXXX`.
+/// Parses the four hex digits of `\uXXXX`.
 fn unit(chars: &mut Peekable<Chars<'_>>) -> Option<u16> {
     let mut unit = 0;
     for _ in 0..4 {
@@ -118,7 +117,7 @@ fn unit(chars: &mut Peekable<Chars<'_>>) -> Option<u16> {
 mod tests {
     use super::*;
 
-    /// What Java's Properties makes of it, by trial, but for the blanks at a value's end, which ZooKeeper cuts off.
+    /// The expected values were captured from Java's `Properties`, except for trailing whitespace, which ZooKeeper trims.
     #[test]
     fn keys_and_values_are_javas() {
         for (text, expected) in [

@@ -1,4 +1,4 @@
-//! The values that a server was given, by key, and the check that they are supported.
+//! Collects the configured values by key, and checks that they are supported.
 
 use super::container::EntrypointFiles;
 use super::error::{ConfigError, KeySource};
@@ -14,32 +14,32 @@ use std::path::{Path, PathBuf};
 
 mod from_flags;
 
-/// Values by key; what is absent has its default.
+/// Values by key. Absent keys have their defaults.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ConfiguredValues {
-    /// `None`: on the command line.
+    /// `None` if the values did not come from a file.
     file: Option<PathBuf>,
     values: BTreeMap<&'static str, LocatedValue>,
-    /// The names of all lines of the file, those of a family one by one.
+    /// The keys set in the file, with members of a key family listed individually.
     in_file: BTreeSet<String>,
-    /// `server.N`, `group.N`, `weight.N`, in the order of the file.
+    /// `server.N`, `group.N` and `weight.N`, in file order.
     members: Vec<Property>,
-    /// Java's classes by which clients show who they are.
+    /// Class names of the configured authentication providers.
     providers: BTreeSet<String>,
-    /// `superUser.N`: the names, by their keys.
+    /// User names by `superUser.N` key.
     super_users: BTreeMap<String, String>,
     /// The system properties that Java's server would have.
     pub(super) system_properties: SystemProperties,
-    /// What was taken from where, beside the file: sentences for the log.
+    /// Info log messages about values from sources other than the file.
     pub(super) notes: Vec<String>,
-    /// What the operator should know: sentences for the log.
+    /// Warnings to log at startup.
     pub(super) warnings: Vec<String>,
 }
 
 /// A value and its source location.
 #[derive(Clone, Debug)]
 struct LocatedValue {
-    /// The key as it stands there.
+    /// The key as written in the source.
     key: String,
     value: String,
     place: KeySource,
@@ -57,9 +57,9 @@ impl ConfiguredValues {
         ConfiguredValues::default().with(arguments)?.with_flags(flags)
     }
 
-    /// What a container's variables say, in the place of a file.
+    /// Takes the keys from the container's `ZOO_*` variables instead of a file.
     pub(super) fn of_variables(files: &EntrypointFiles, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
-        let place = PathBuf::from("the zoo.cfg of ZOO_* variables");
+        let place = PathBuf::from("zoo.cfg generated from ZOO_* variables");
         let properties = parse(&place, files.text.as_bytes())?;
         let given = ConfiguredValues { file: Some(place), ..ConfiguredValues::default() }.with(properties)?;
         ConfiguredValues { file: None, ..given }.with_flags(flags)
@@ -86,14 +86,14 @@ impl ConfiguredValues {
                 && !key.name.ends_with('*')
                 && let KeySource::Line(_, earlier) | KeySource::Argument(earlier) = earlier.place
             {
-                let warning = format!("{} is there twice, on lines {earlier} and {line}: the latter counts", key.name);
+                let warning = format!("{} is set twice, on lines {earlier} and {line}: using the last value", key.name);
                 self.warnings.push(warning);
             }
         }
         Ok(self)
     }
 
-    /// Refuses what is not built and could do harm; warns of the rest.
+    /// Rejects an unsupported key if ignoring it is unsafe, and otherwise warns about it.
     fn judge(&mut self, key: &ZooCfgKey, stated: &LocatedValue) -> Result<(), ConfigError> {
         let is_built_in = key.name == "authProvider.*" && BUILT_IN_PROVIDERS.contains(&stated.value.as_str());
         if is_built_in {
@@ -108,19 +108,17 @@ impl ConfiguredValues {
         let shown = stated.shown();
         match key.state {
             KeySupport::Built | KeySupport::Ours(_) => {}
-            KeySupport::Partly(what) => self.warnings.push(format!("{shown} has effect only in part: {what}")),
+            KeySupport::Partly(what) => self.warnings.push(format!("{shown} is only partially supported: {what}")),
             KeySupport::Warned(why) => self.warnings.push(format!("{shown} has no effect: {why}")),
             KeySupport::Refused(why) => return Err(stated.refusal(why)),
         }
         Ok(())
     }
 
-    /// The file that was read.
     pub(super) fn file(&self) -> Option<&Path> {
         self.file.as_deref()
     }
 
-    /// The lines that name members.
     pub(super) fn members(&self) -> &[Property] {
         &self.members
     }
@@ -132,40 +130,38 @@ impl ConfiguredValues {
         }
     }
 
-    /// What is wrong on a line.
     pub(super) fn fault(&self, line: usize, sentence: String) -> ConfigError {
         ConfigError::At { place: self.place(line), sentence }
     }
 
-    /// What is wrong with the value of a key that was given.
+    /// Builds the error `KEY=VALUE <problem>`, located where the key was set.
     pub(super) fn wrong(&self, name: &'static str, right: &str) -> ConfigError {
         match self.values.get(name) {
             Some(stated) => {
                 ConfigError::At { place: stated.place.clone(), sentence: format!("{}={} {right}", stated.key, stated.value) }
             }
-            None => ConfigError::Rule(format!("{name} is not set, and {right}")),
+            None => ConfigError::Rule(format!("{name} is not set, and its default {right}")),
         }
     }
 
-    /// Whether a key was given a value.
+    /// Whether the key is set to a non-empty value.
     pub(super) fn is_given(&self, name: &'static str) -> bool {
         self.values.get(name).is_some_and(|stated| !stated.value.is_empty())
     }
 
-    /// A key's value; empty if it has none.
+    /// The key's value or default. Empty if it has neither.
     pub(super) fn text(&self, name: &'static str) -> &str {
         match self.values.get(name) {
             Some(stated) if !stated.value.is_empty() => &stated.value,
-            _ => keys::find(name).expect("a key of the table").default,
+            _ => keys::find(name).expect("key is in the table").default,
         }
     }
 
-    /// A number's value.
     pub(super) fn number(&self, name: &'static str) -> i64 {
-        whole(self.text(name)).expect("numbers were looked at when the file was read")
+        whole(self.text(name)).expect("numbers are validated on load")
     }
 
-    /// A number's value, if it is a size or a span and not "unset".
+    /// The value of a size or duration key, or `None` if it is negative (unset).
     pub(super) fn size(&self, name: &'static str) -> Option<u64> {
         u64::try_from(self.number(name)).ok()
     }
@@ -181,46 +177,44 @@ impl ConfiguredValues {
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 
-    /// Whether a key says true.
     pub(super) fn is(&self, name: &'static str) -> bool {
         truth(self.text(name)) == Some(true)
     }
 
-    /// Whether a key says yes.
     pub(super) fn says_yes(&self, name: &'static str) -> bool {
         self.text(name) == "yes"
     }
 }
 
 impl LocatedValue {
-    /// Refuses what is no value of `key`. False if it does not count, since Java passes it over.
+    /// Rejects an invalid value. If Java would fall back to the default, warns and returns false instead.
     fn counts(&self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, ConfigError> {
         let Some(right) = key.kind.fault_in(&self.value).filter(|_| !(self.value.is_empty() && key.default.is_empty())) else {
             return Ok(true);
         };
         if key.is_passed_over() {
             let default = if key.default.is_empty() { "nothing" } else { key.default };
-            warnings.push(format!("{} should be {right}: as in Java it does not count, and {default} does", self.shown()));
+            warnings.push(format!("{} must be {right}: ignored as in Java (default: {default})", self.shown()));
             return Ok(false);
         }
-        Err(ConfigError::At { place: self.place.clone(), sentence: format!("{}={} should be {right}", self.key, self.value) })
+        Err(ConfigError::At { place: self.place.clone(), sentence: format!("{}={} must be {right}", self.key, self.value) })
     }
 
     fn refusal(&self, why: &str) -> ConfigError {
         let shown = self.shown();
         let sentence =
-            format!("{shown} is not built yet, and ignoring it could do harm: {why}; take it out, or keep to Java for now");
+            format!("{shown} is not supported and cannot be safely ignored: {why}; remove it, or keep using Java ZooKeeper");
         ConfigError::At { place: self.place.clone(), sentence }
     }
 
-    /// For people, without what only some of them may know.
+    /// Formats as `KEY=VALUE`, with passwords redacted.
     fn shown(&self) -> String {
         let secret = self.key.to_ascii_lowercase().contains("passw");
         format!("{}={}", self.key, if secret { "…" } else { &self.value })
     }
 }
 
-/// The properties of a file.
+/// Reads and parses a properties file.
 pub(super) fn load(path: &Path) -> Result<Vec<Property>, ConfigError> {
     let bytes = text::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
     parse(path, &bytes)
@@ -229,18 +223,18 @@ pub(super) fn load(path: &Path) -> Result<Vec<Property>, ConfigError> {
 fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, ConfigError> {
     properties::parse(bytes).map_err(|bad| ConfigError::At {
         place: KeySource::Line(path.to_owned(), bad.line),
-        sentence: "\\u should be followed by four hexadecimal digits".to_owned(),
+        sentence: "\\u must be followed by four hexadecimal digits".to_owned(),
     })
 }
 
 fn unknown(key: &str) -> String {
     let known = |name: &str| keys::find(name).is_some();
     if let Some(name) = key.strip_prefix("zookeeper.").filter(|name| known(name)) {
-        return format!("{key} is no key, and Java ignores it: in the file it is called {name}");
+        return format!("unknown key {key}, which Java also ignores: in zoo.cfg, use {name}");
     }
     let names = keys::all().map(|key| key.name);
     match nearest(key, names) {
-        Some(near) => format!("{key} is no key; is it meant to be {near}?"),
-        None => format!("{key} is no key; docs/reference/zookeeper-keys.md lists them all"),
+        Some(near) => format!("unknown key {key}; did you mean {near}?"),
+        None => format!("unknown key {key}; see docs/reference/zookeeper-keys.md"),
     }
 }

@@ -14,7 +14,7 @@ use tokio::runtime::{Builder, Runtime};
 /// Timeout for connecting and reading the response.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What `zkServer.sh status` says of the server with this file, in its words: probes read them.
+/// Prints the server's status with the exact wording of `zkServer.sh status`, which health probes parse.
 pub(super) fn status(path: &Path, mut given: ConfiguredValues) -> Result<ExitCode, ConfigError> {
     kerberos_auth::use_krb5_conf(&given)?;
     let config = config::config(&mut given, &mut Vec::new())?;

@@ -23,7 +23,8 @@ pub(super) fn recover(
         None => configured.clone(),
     };
     active.resolve_wildcards(stored.iter().filter(|stored| !is_relocated(configured, stored)));
-    // After a start from a template with reconfig disabled, the further lists are earlier ones, whatever their versions.
+    // After a start from a template with reconfig disabled, the remaining memberships are older ones, regardless of their
+    // versions.
     let is_copy = stored.first().is_some_and(|stored| is_relocated(configured, stored));
     let has_version = stored.first().is_some_and(|stored| stored.version > 0);
     let pending = stored.into_iter().skip(1).filter(|_| has_version).chain(reconfig.pending.take());

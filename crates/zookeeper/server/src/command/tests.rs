@@ -13,15 +13,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// A folder with a zoo.cfg, and a data folder of this server.
+/// A temporary directory with a zoo.cfg and a data directory.
 struct Folder(TempDir);
 
 impl Folder {
     fn new(id: Option<&str>) -> Folder {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        fs::create_dir(folder.path().join("data")).expect("a data folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
+        fs::create_dir(folder.path().join("data")).expect("create data directory");
         if let Some(id) = id {
-            fs::write(folder.path().join("data/myid"), id).expect("a file myid");
+            fs::write(folder.path().join("data/myid"), id).expect("write myid");
         }
         Folder(folder)
     }
@@ -30,16 +30,16 @@ impl Folder {
         self.0.path().join(name)
     }
 
-    /// What the file `text` amounts to, with dataDir and no admin server.
+    /// Loads `text` as zoo.cfg, with `dataDir` added and the admin server disabled.
     fn read(&self, text: &str) -> Result<(Config, Vec<String>), String> {
         self.read_with(text, "")
     }
 
-    /// The same with JVMFLAGS.
+    /// Like `read`, with `flags` as JVMFLAGS.
     fn read_with(&self, text: &str, flags: &str) -> Result<(Config, Vec<String>), String> {
         let data = self.path("data");
         fs::write(self.path("zoo.cfg"), format!("{text}\ndataDir={}\nadmin.enableServer=false\n", data.display()))
-            .expect("a file");
+            .expect("write zoo.cfg");
         self.read_file(flags).map_err(|fault| fault.to_string().replace(&format!("{}/", self.0.path().display()), ""))
     }
 
@@ -75,7 +75,7 @@ fn a_server_that_stands_alone() {
     let (config, warnings) = Folder::new(None).read("clientPort=0\nclientPortAddress=127.0.0.1").unwrap();
     assert!(config.is_standalone() && warnings.is_empty(), "{warnings:?}");
     assert_eq!(config.client_address, Some("127.0.0.1:0".parse().unwrap()));
-    // One server that is named stands alone, too, at the address that it names.
+    // A single `server.N` line also means standalone mode, with that line's client address.
     let (config, warnings) = Folder::new(Some("7")).read("server.7=localhost:2888:3888;127.0.0.1:2182").unwrap();
     assert!(config.is_standalone() && warnings.len() == 1, "{warnings:?}");
     assert_eq!(config.client_address, Some("127.0.0.1:2182".parse().unwrap()));
@@ -98,45 +98,46 @@ fn arguments_instead_of_a_file() {
     assert_eq!((config.tick, config.max_client_connections, config.file), (Duration::from_millis(500), 7, None));
     assert_eq!(config.admin_address, Some("127.0.0.1:8080".parse().unwrap()));
     let fault = keys(&["http", &data]).unwrap_err().to_string();
-    assert_eq!(fault, "argument 1: clientPort=http should be a whole number from 0 to 65535");
+    assert_eq!(fault, "argument 1: clientPort=http must be an integer from 0 to 65535");
 }
 
-/// The sample configuration that people copy has `server.2` twice.
+/// A commonly copied sample configuration has `server.2` twice.
 #[test]
 fn duplicate_server_line_is_refused() {
     let text = THREE.replace("server.3", "server.2");
     let fault = Folder::new(Some("1")).read(&text).unwrap_err();
-    assert_eq!(fault, "zoo.cfg, line 7: server.2 is already on line 6, and should be there once");
+    assert_eq!(fault, "zoo.cfg, line 7: duplicate key server.2, first set on line 6");
 }
 
 #[test]
 fn what_is_wrong_is_named_with_its_line() {
     let id = Some("1");
     for (id, text, said) in [
-        (id, "tickTime=soon", "zoo.cfg, line 1: tickTime=soon should be a whole number from 1 to 2147483647"),
-        (id, "# a comment\ntikTime=1", "zoo.cfg, line 2: tikTime is no key; is it meant to be tickTime?"),
+        (id, "tickTime=soon", "zoo.cfg, line 1: tickTime=soon must be an integer from 1 to 2147483647"),
+        (id, "# a comment\ntikTime=1", "zoo.cfg, line 2: unknown key tikTime; did you mean tickTime?"),
         (
             id,
             "zookeeper.snapCount=1",
-            "zoo.cfg, line 1: zookeeper.snapCount is no key, and Java ignores it: in the file it is called snapCount",
+            "zoo.cfg, line 1: unknown key zookeeper.snapCount, which Java also ignores: in zoo.cfg, use snapCount",
         ),
-        (id, "a=\\u00zz", "zoo.cfg, line 1: \\u should be followed by four hexadecimal digits"),
-        (id, "reconfigEnabled=yes", "zoo.cfg, line 1: reconfigEnabled=yes should be true or false"),
-        (id, "electionAlg=1", "zoo.cfg, line 1: electionAlg=1 should be a whole number from 3 to 3"),
+        (id, "a=\\u00zz", "zoo.cfg, line 1: \\u must be followed by four hexadecimal digits"),
+        (id, "reconfigEnabled=yes", "zoo.cfg, line 1: reconfigEnabled=yes must be true or false"),
+        (id, "electionAlg=1", "zoo.cfg, line 1: electionAlg=1 must be an integer from 3 to 3"),
         (id, "server.1=a:2888", "zoo.cfg, line 1: server.1: a:2888: should be host:port:port"),
-        (id, "clientPortAddress=127.0.0.1", "zoo.cfg, line 1: clientPortAddress=127.0.0.1 should come with clientPort"),
+        (id, "clientPortAddress=127.0.0.1", "zoo.cfg, line 1: clientPortAddress=127.0.0.1 requires clientPort"),
         (
             id,
             "minSessionTimeout=9000\nmaxSessionTimeout=10",
-            "zoo.cfg, line 1: minSessionTimeout=9000 makes sessions last from 9000 to 10 ms",
+            "zoo.cfg, line 1: minSessionTimeout=9000 is invalid: the minimum session timeout (9000 ms) exceeds the maximum \
+             (10 ms)",
         ),
-        (id, "server.1=a:1:2:observer", "all servers are observers, and somebody should be a participant"),
-        (id, "standaloneEnabled=false", "standaloneEnabled=false, so there should be a line server.N"),
-        (id, "server.1=a:1:2|b:1:2", "server.1=a:1:2|b:1:2:participant has several addresses, for which multiAddress.enabled"),
+        (id, "server.1=a:1:2:observer", "all servers are observers: at least one must be a participant"),
+        (id, "standaloneEnabled=false", "standaloneEnabled=false requires a server.N line"),
+        (id, "server.1=a:1:2|b:1:2", "server.1=a:1:2|b:1:2:participant has multiple addresses, which requires multiAddress.enabled"),
         (id, "server.1=a:1:2\nserver.2=b:1:2\ninitLimit=1", "syncLimit is not set"),
-        (Some("9"), THREE, "data/myid says 9, and should say one of 1, 2, 3: there is no server.9"),
-        (Some("one"), THREE, "data/myid says \"one\", and should be a number"),
-        (None, THREE, "the file data/myid is missing: it should hold which of the servers 1, 2, 3 this is"),
+        (Some("9"), THREE, "data/myid contains 9, but server.9 is not configured: expected one of 1, 2, 3"),
+        (Some("one"), THREE, "data/myid contains the invalid id \"one\": expected the number"),
+        (None, THREE, "data/myid is missing: create it with this server's id (one of 1, 2, 3)"),
     ] {
         let fault = Folder::new(id).read(text).unwrap_err();
         assert!(fault.starts_with(said), "{text}: {fault}");
@@ -152,7 +153,7 @@ fn what_would_endanger_data_or_access_stops_the_start() {
         "DigestAuthenticationProvider.digestAlg=SHA-256",
     ] {
         let fault = Folder::new(None).read(&format!("clientPort=0\n{line}")).unwrap_err();
-        assert!(fault.starts_with(&format!("zoo.cfg, line 2: {line} is not built yet")), "{fault}");
+        assert!(fault.starts_with(&format!("zoo.cfg, line 2: {line} is not supported")), "{fault}");
     }
 }
 
@@ -164,7 +165,7 @@ fn what_does_no_harm_is_a_warning() {
     let begins: Vec<&str> = warnings.iter().map(|warning| warning.split(':').next().unwrap_or_default()).collect();
     assert_eq!(
         begins,
-        ["forceSync=no has no effect", "ssl.sslProvider=OPENSSL has no effect", "tickTime is there twice, on lines 5 and 6",]
+        ["forceSync=no has no effect", "ssl.sslProvider=OPENSSL has no effect", "tickTime is set twice, on lines 5 and 6",]
     );
 }
 
@@ -175,7 +176,7 @@ fn a_list_of_revoked_certificates_is_a_file() {
     let text =
         format!("secureClientPort=0\nssl.crl=true\nssl.keyStore.location={certificate}\nssl.trustStore.location={certificate}");
     let fault = folder.read(&text).unwrap_err();
-    assert!(fault.contains("ssl.crl=true should come with quorate.ssl.crl.file=FILE"), "{fault}");
+    assert!(fault.contains("ssl.crl=true requires quorate.ssl.crl.file=FILE"), "{fault}");
 }
 
 #[test]
@@ -203,21 +204,21 @@ clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty\nserverCnxnSocket=a\
     let folder = Folder::new(None);
     let (config, warnings) = folder.read(text).unwrap();
     assert_eq!((config.prealloc_bytes, config.snap_count), (64 << 20, 100_000));
-    // Java takes whatever is not the word that it looks for as its opposite.
+    // Java compares only against the non-default word, so any other value means the default.
     assert!(config.leader_serves && !config.skip_acl);
     for wanted in [
-        "preAllocSize=64M should be a whole number",
-        "snapCount=100000L should be",
-        "jute.maxbuffer=1; should be",
+        "preAllocSize=64M must be an integer",
+        "snapCount=100000L must be",
+        "jute.maxbuffer=1; must be",
         "traceFile=/x has no effect",
-        "skipACL=true should be yes or no",
+        "skipACL=true must be yes or no",
     ] {
         assert!(warnings.iter().any(|warning| warning.starts_with(wanted)), "{wanted}: {warnings:?}");
     }
     let data = folder.path("data");
     fs::write(folder.path("zoo.cfg"), format!("clientPort=0\ndataDir={}\nadmin.enableServer=no", data.display()))
-        .expect("a file");
-    assert!(folder.read_file("").unwrap().0.admin_address.is_some(), "only false switches it off");
+        .expect("write zoo.cfg");
+    assert!(folder.read_file("").unwrap().0.admin_address.is_some(), "only false disables the admin server");
 }
 
 #[test]
@@ -229,8 +230,8 @@ fn both_files_may_be_saved_in_any_way() {
     for (file, id) in
         [(marked(&text), marked("2\r\n")), (wide(&text), wide("2")), (text.clone().into_bytes(), b" 2 \n\n".to_vec())]
     {
-        fs::write(folder.path("zoo.cfg"), file).expect("a file");
-        fs::write(folder.path("data/myid"), id).expect("a file");
+        fs::write(folder.path("zoo.cfg"), file).expect("write zoo.cfg");
+        fs::write(folder.path("data/myid"), id).expect("write myid");
         let (config, _) = folder.read_file("").unwrap();
         assert_eq!((config.id, config.ensemble.configuration().voters.len()), (2, 3));
     }
@@ -239,7 +240,7 @@ fn both_files_may_be_saved_in_any_way() {
 #[test]
 fn one_folder_under_two_names_is_one() {
     let folder = Folder::new(None);
-    std::os::unix::fs::symlink(folder.path("data"), folder.path("link")).expect("a link");
+    std::os::unix::fs::symlink(folder.path("data"), folder.path("link")).expect("create symlink");
     for name in ["link", "data/../data", "data/"] {
         let (config, _) = folder.read(&format!("clientPort=0\ndataLogDir={}", folder.path(name).display())).unwrap();
         assert_eq!(config.data_log_dir, config.data_dir, "{name}");
@@ -253,40 +254,40 @@ fn members_in_a_file_of_their_own() {
     let folder = Folder::new(Some("1"));
     let dynamic = folder.path("zoo.cfg.dynamic.1000000ff");
     let members = "server.1=127.0.0.1:1:2;127.0.0.1:5\nserver.2=b:1:2:observer\nserver.3=c:1:2\n";
-    fs::write(&dynamic, members).expect("a file");
+    fs::write(&dynamic, members).expect("write dynamic config");
     let text = format!("initLimit=1\nsyncLimit=1\ndynamicConfigFile={}", dynamic.display());
     let (config, _) = folder.read(&text).unwrap();
     assert_eq!((config.ensemble.version, config.ensemble.servers.len()), (0x1_0000_00ff, 3));
     assert!(config.ensemble.servers[&NodeId(2)].observer);
     assert_eq!(config.client_address, Some("127.0.0.1:5".parse().unwrap()));
-    // A port that the other file does not agree with, and members in both files.
-    assert!(folder.read(&format!("{text}\nclientPort=6")).unwrap_err().contains("clientPort=6 should be 127.0.0.1:5"));
+    // A conflicting client port is rejected, and so are members in both files.
+    assert!(folder.read(&format!("{text}\nclientPort=6")).unwrap_err().contains("clientPort=6 conflicts with 127.0.0.1:5"));
     let fault = folder.read(&format!("server.4=d:1:2\n{text}")).unwrap_err();
-    assert!(fault.starts_with("zoo.cfg, line 1: server.4 should be in zoo.cfg.dynamic.1000000ff"), "{fault}");
-    fs::write(&dynamic, format!("{members}tickTime=1\n")).expect("a file");
+    assert!(fault.starts_with("zoo.cfg, line 1: server.4 must be in zoo.cfg.dynamic.1000000ff"), "{fault}");
+    fs::write(&dynamic, format!("{members}tickTime=1\n")).expect("write dynamic config");
     let fault = folder.read(&text).unwrap_err();
     assert!(fault.starts_with("zoo.cfg.dynamic.1000000ff, line 4: tickTime: should be server.N"), "{fault}");
-    // A change that was begun is for those to end who may.
-    fs::write(&dynamic, members).expect("a file");
-    fs::write(folder.path("zoo.cfg.dynamic.next"), format!("{members}version=200000000")).expect("a file");
-    assert!(folder.read(&text).unwrap_err().contains("were being changed"));
-    let reconfig = folder.read(&format!("{text}\nreconfigEnabled=true")).unwrap().0.reconfig.expect("it may");
-    assert_eq!((reconfig.pending.expect("a change").version, reconfig.voters_min), (0x2_0000_0000, 2));
+    // A pending reconfig requires `reconfigEnabled`.
+    fs::write(&dynamic, members).expect("write dynamic config");
+    fs::write(folder.path("zoo.cfg.dynamic.next"), format!("{members}version=200000000")).expect("write pending config");
+    assert!(folder.read(&text).unwrap_err().contains("a reconfig was in progress"));
+    let reconfig = folder.read(&format!("{text}\nreconfigEnabled=true")).unwrap().0.reconfig.expect("reconfig is enabled");
+    assert_eq!((reconfig.pending.expect("pending membership").version, reconfig.voters_min), (0x2_0000_0000, 2));
 }
 
 #[test]
 fn a_folder_that_is_none_has_javas_exit_code() {
     let folder = Folder::new(None);
-    fs::write(folder.path("zoo.cfg"), format!("clientPort=0\ndataDir={}\n", folder.path("zoo.cfg").display())).expect("a file");
+    fs::write(folder.path("zoo.cfg"), format!("clientPort=0\ndataDir={}\n", folder.path("zoo.cfg").display())).expect("write zoo.cfg");
     let fault = folder.read_file("").unwrap_err();
     assert_eq!(fault.exit_code(), 3, "{fault}");
     let text = format!("clientPort=0\ndatadir.autocreate=false\ndataDir={}\n", folder.path("none").display());
-    fs::write(folder.path("zoo.cfg"), text).expect("a file");
+    fs::write(folder.path("zoo.cfg"), text).expect("write zoo.cfg");
     assert_eq!(folder.read_file("").unwrap_err().exit_code(), 3);
-    fs::remove_file(folder.path("zoo.cfg")).expect("the file is there");
+    fs::remove_file(folder.path("zoo.cfg")).expect("remove zoo.cfg");
     let fault = folder.read_file("").unwrap_err();
     assert_eq!(fault.exit_code(), 2);
-    assert!(fault.to_string().starts_with("cannot use the file"), "{fault}");
+    assert!(fault.to_string().starts_with("failed to load"), "{fault}");
 }
 
 #[test]
@@ -296,7 +297,7 @@ fn javas_flags_count_as_they_do_in_java() {
     let (config, warnings) = Folder::new(None).read_with("clientPort=0\nskipACL=no", flags).unwrap();
     assert!(config.extended_types && config.read_only_mode && !config.skip_acl);
     assert_eq!((config.words, config.jute_max, config.tick), (vec!["ruok".to_owned()], 4 << 20, Duration::from_secs(3)));
-    assert_eq!(warnings, ["JVMFLAGS: -Dzookeeper.tickTime has no effect, as in Java: tickTime counts in zoo.cfg only"]);
+    assert_eq!(warnings, ["JVMFLAGS: -Dzookeeper.tickTime has no effect, as in Java: set tickTime in zoo.cfg"]);
 }
 
 #[test]
@@ -304,29 +305,29 @@ fn what_guards_access_stops_the_start_wherever_it_stands() {
     let folder = Folder::new(None);
     let other = "-Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider";
     let fault = folder.read_with("clientPort=0", other).unwrap_err();
-    assert!(fault.starts_with(&format!("JVMFLAGS: {other} is not built yet")), "{fault}");
+    assert!(fault.starts_with(&format!("JVMFLAGS: {other} is not supported")), "{fault}");
     fs::write(
         folder.path("java.env"),
         "# ours\nexport JVMFLAGS=\"-Dzookeeper.sslQuorum=true -Dzookeeper.ensembleAuthName=us $JVMFLAGS\"\n",
     )
-    .expect("a file");
+    .expect("write java.env");
     let fault = folder.read("clientPort=0").unwrap_err();
-    assert!(fault.starts_with("java.env, line 2: -Dzookeeper.ensembleAuthName=us is not built yet"), "{fault}");
-    // What only a running script would know.
-    fs::write(folder.path("java.env"), "JVMFLAGS=-Dzookeeper.DigestAuthenticationProvider.superDigest=$(cat s)").expect("a file");
+    assert!(fault.starts_with("java.env, line 2: -Dzookeeper.ensembleAuthName=us is not supported"), "{fault}");
+    // Values that cannot be determined without running the script.
+    fs::write(folder.path("java.env"), "JVMFLAGS=-Dzookeeper.DigestAuthenticationProvider.superDigest=$(cat s)").expect("write java.env");
     let fault = folder.read("clientPort=0").unwrap_err();
     assert!(
         fault.starts_with("java.env, line 1: -Dzookeeper.DigestAuthenticationProvider.superDigest gets its value from"),
         "{fault}"
     );
-    fs::write(folder.path("java.env"), "[ -f x ] && JVMFLAGS=-Dzookeeper.skipACL=yes").expect("a file");
+    fs::write(folder.path("java.env"), "[ -f x ] && JVMFLAGS=-Dzookeeper.skipACL=yes").expect("write java.env");
     assert!(folder.read("clientPort=0").unwrap_err().contains("depends on a condition"));
-    fs::write(folder.path("java.env"), "JVMFLAGS=-Dzookeeper.extendedTypesEnabled=maybe").expect("a file");
+    fs::write(folder.path("java.env"), "JVMFLAGS=-Dzookeeper.extendedTypesEnabled=maybe").expect("write java.env");
     let fault = folder.read("clientPort=0").unwrap_err();
-    assert_eq!(fault, "java.env, line 1: -Dzookeeper.extendedTypesEnabled=maybe should be true or false");
+    assert_eq!(fault, "java.env, line 1: -Dzookeeper.extendedTypesEnabled=maybe must be true or false");
 }
 
-/// Java's servers read these as flags alone, so they would not go by what the file says, and one large write could drive them out.
+/// Java servers read these keys only from flags. If we honored zoo.cfg, one large write could make them drop out of the ensemble.
 #[test]
 fn an_ensemble_goes_by_the_flags_that_java_goes_by() {
     let text =
@@ -339,7 +340,7 @@ fn an_ensemble_goes_by_the_flags_that_java_goes_by() {
     );
     let (config, warnings) = Folder::new(Some("1")).read_with(&text, "-Djute.maxbuffer=2097152").unwrap();
     assert_eq!((config.jute_max, warnings.len()), (2 << 20, 1));
-    // Who stands alone has nobody to agree with.
+    // A standalone server has no peers to match, so the file applies.
     let (config, _) = Folder::new(None).read("clientPort=0\njute.maxbuffer=4194304").unwrap();
     assert_eq!((config.jute_max, config.jute_extra), (4 << 20, 4 << 20));
 }
@@ -366,7 +367,7 @@ fn passwords_stay_out_of_the_log() {
 fn who_may_log_in_stands_in_jaas_conf() {
     const SASL: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
     let folder = Folder::new(None);
-    let write = |text: &str| fs::write(folder.path("jaas.conf"), text).expect("a file");
+    let write = |text: &str| fs::write(folder.path("jaas.conf"), text).expect("write jaas.conf");
     let digest =
         "Server {\n org.apache.zookeeper.server.auth.DigestLoginModule required\n user_super=\"s\" user_bob=\"b\";\n};\n";
     let flag = format!("-Djava.security.auth.login.config={}", folder.path("jaas.conf").display());
@@ -384,14 +385,14 @@ fn who_may_log_in_stands_in_jaas_conf() {
     assert_eq!(config.logins.super_users, ["ann", "joe", "bob"]);
     assert_eq!(config.logins.required, ["sasl"]);
     assert_eq!((config.sasl_in_lists, config.sasl_anyone.as_deref()), (true, Some("all")));
-    assert!(!format!("{config:?}").contains("\"b\""), "passwords are nobody's business");
+    assert!(!format!("{config:?}").contains("\"b\""), "Debug output must not contain passwords");
 
-    // One for clients only, and modules that cannot be used.
+    // A file with only a `Client` section, then unusable login modules.
     write(&digest.replace("Server", "Client"));
     let (config, warnings) = folder.read_with("clientPort=0", &flag).unwrap();
     assert_eq!(config.logins.users, None);
     assert_eq!(warnings.len(), 1, "{warnings:?}");
-    assert!(warnings[0].ends_with("has no section Server: no client can log in by SASL"), "{warnings:?}");
+    assert!(warnings[0].ends_with("has no section Server: SASL is disabled for clients"), "{warnings:?}");
     assert!(
         folder
             .read_with("clientPort=0", &format!("{flag} -Dzookeeper.sasl.serverconfig=Client"))
@@ -404,8 +405,8 @@ fn who_may_log_in_stands_in_jaas_conf() {
     let kerberos = super::kerberos_auth::MODULE;
     for (module, options, right) in [
         ("com.example.Login", "", "DigestLoginModule or com.sun.security.auth.module.Krb5LoginModule"),
-        (kerberos, "useKeyTab=true", "should come with keyTab="),
-        (kerberos, "useTicketCache=true", "should have useKeyTab=true"),
+        (kerberos, "useKeyTab=true", "requires keyTab="),
+        (kerberos, "useTicketCache=true", "requires useKeyTab=true"),
     ] {
         write(&format!("Server {{\n {module} required {options};\n}};"));
         let fault = folder.read_with("clientPort=0", &flag).unwrap_err();
@@ -423,13 +424,13 @@ fn clients_have_to_show_who_they_are_in_a_way_that_there_is() {
         Ok(vec!["ip".to_owned(), "digest".to_owned()])
     );
     for (lines, right) in [
-        ("enforce.auth.enabled=true", "should come with enforce.auth.schemes, such as digest,sasl"),
+        ("enforce.auth.enabled=true", "requires enforce.auth.schemes, such as digest,sasl"),
         (
             "enforce.auth.enabled=true\nenforce.auth.schemes=kerberos",
-            "names kerberos, and should name some of ip, digest, sasl and x509",
+            "contains the unavailable scheme kerberos: expected ip, digest, sasl or x509",
         ),
-        ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl", "should come with authProvider.1="),
-        ("sessionRequireClientSASLAuth=true", "should come with authProvider.1="),
+        ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl", "requires authProvider.1="),
+        ("sessionRequireClientSASLAuth=true", "requires authProvider.1="),
     ] {
         let fault = read(lines).unwrap_err();
         assert!(fault.contains(right), "{lines}: {fault}");
@@ -441,16 +442,16 @@ fn servers_log_in_to_each_other_as_jaas_conf_says() {
     let folder = Folder::new(Some("1"));
     let flag = format!("-Djava.security.auth.login.config={}", folder.path("jaas.conf").display());
     let sasl = |lines: &str| format!("{THREE}\nquorum.auth.enableSasl=true\n{lines}");
-    let write = |sections: &str| fs::write(folder.path("jaas.conf"), sections).expect("a file");
+    let write = |sections: &str| fs::write(folder.path("jaas.conf"), sections).expect("write jaas.conf");
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let server = format!("QuorumServer {{ {module} user_zk=\"s\"; }};\n");
     write(&format!("{server}QuorumLearner {{ {module} username=\"zk\" password=\"s\"; }};\n"));
     let read = |lines: &str| folder.read_with(&sasl(lines), &flag).map(|(config, _)| config.peer_logins);
-    let logins = read("").unwrap().expect("it is enabled");
+    let logins = read("").unwrap().expect("peer SASL is enabled");
     assert!(logins.own.is_none() && !logins.required);
     assert!(matches!(&logins.others, crate::AcceptedPeerCredentials::Passwords(users) if users.len() == 1));
     let all = "quorum.auth.learnerRequireSasl=true\nquorum.auth.serverRequireSasl=true";
-    let logins = read(all).unwrap().expect("it is enabled");
+    let logins = read(all).unwrap().expect("peer SASL is enabled");
     assert!(
         matches!(&logins.own, Some(crate::OwnLoginCredentials::Password { user, password }) if user == "zk" && password == "s")
     );
@@ -458,14 +459,14 @@ fn servers_log_in_to_each_other_as_jaas_conf_says() {
     assert!(folder.read_with(THREE, &flag).unwrap().0.peer_logins.is_none());
 
     let fault = folder.read(&sasl(all)).unwrap_err();
-    assert!(fault.contains("should come with -Djava.security.auth.login.config=FILE"), "{fault}");
+    assert!(fault.contains("requires -Djava.security.auth.login.config=FILE"), "{fault}");
     let fault = read("quorum.auth.serverRequireSasl=true").unwrap_err();
     assert!(
-        fault.ends_with("quorum.auth.serverRequireSasl=true should come with quorum.auth.learnerRequireSasl=true"),
+        fault.ends_with("quorum.auth.serverRequireSasl=true requires quorum.auth.learnerRequireSasl=true"),
         "{fault}"
     );
     write(&format!("{server}QuorumLearner {{ {module} username=\"zk\"; }};\n"));
-    assert!(read(all).unwrap_err().contains("should have username="));
+    assert!(read(all).unwrap_err().contains("requires username="));
     write(&server);
-    assert!(read(all).unwrap_err().contains("should have a section QuorumLearner"));
+    assert!(read(all).unwrap_err().contains("missing section QuorumLearner"));
 }

@@ -16,20 +16,20 @@ use tracing::info;
 use zookeeper_storage::{LogReader, SnapshotWriter, Snapshots, merge};
 use zookeeper_wire::{Malformed, txn};
 
-/// So many bytes of old entries are looked at together.
+/// Batch size for scanning old log entries.
 const READ_BYTES: usize = 8 << 20;
 
 /// A command for the data thread. Commands run in order.
 pub(crate) enum SnapshotAndFetchCommand {
     /// Read old entries.
     Fetch(Fetch),
-    /// Begin to save this server's own snapshot. Later commands run between its pieces; `Merge` and `Replace` cancel it.
+    /// Start a local snapshot. Later commands are interleaved with its chunks; `Merge` and `Replace` cancel it.
     Save { position: Position, chunks: DetachedSnapshot },
-    /// Make one snapshot of the leader's and of what followed it, and put it into force.
+    /// Merge the leader's snapshot with the entries that followed it, and install the result.
     Merge { arrived: ReceivedSnapshot, entries: Vec<Entry> },
-    /// Put an operator's snapshot into force, and set aside all that was there.
+    /// Install an uploaded snapshot, and set aside all existing data.
     Replace(ReceivedSnapshot),
-    /// Write a line into the journal.
+    /// Append a line to the journal.
     Note(JournalNote),
 }
 
@@ -58,7 +58,7 @@ struct SnapshotAndFetchWorker {
     reader: LogReader,
     snapshots: Snapshots,
     journal: JournalWriter,
-    /// The snapshot that this server takes.
+    /// The local snapshot in progress.
     taking: Option<(DetachedSnapshot, SnapshotWriter)>,
     log: Sender<LogCommand>,
     events: UnboundedSender<DiskEvent>,
@@ -82,12 +82,12 @@ impl SnapshotAndFetchWorker {
 
     fn report(&self, event: Option<DiskEvent>) {
         if let Some(event) = event {
-            // A member that is gone needs no answer.
+            // The receiver is gone during shutdown.
             let _ = self.events.send(event);
         }
     }
 
-    /// Encodes and writes one piece of the snapshot that this server takes. After the last one, publishes it.
+    /// Encodes and writes one chunk of the local snapshot. Publishes it after the last chunk.
     fn continue_snapshot(&mut self) -> Result<Option<DiskEvent>, FatalError> {
         let Some((mut chunks, mut writer)) = self.taking.take() else { return Ok(None) };
         if let Some(chunk) = chunks.next() {
@@ -96,7 +96,7 @@ impl SnapshotAndFetchWorker {
             self.taking = Some((chunks, writer));
             return Ok(None);
         }
-        // From here on the tree's writes copy nothing.
+        // Dropping the snapshot ends copy-on-write in the tree.
         drop(chunks);
         let durable = writer.finish()?.publish()?;
         info!(zxid = format_args!("{:x}", durable.position().zxid()), "took a snapshot");
@@ -134,8 +134,8 @@ impl SnapshotAndFetchWorker {
         }
     }
 
-    /// The last transaction of this server's log that left a trace in a leader's tree: up to there the leader has what this server has.
-    /// Zero if none did, or if the log cannot be read.
+    /// The last transaction in the local log whose effect is visible in the leader's `tree`. The histories match up to that
+    /// position. Returns zero if there is none, or if the log cannot be read.
     fn shared(&self, tree: &Tree) -> Position {
         let (mut shared, mut read) = (Position::ZERO, self.reader.base());
         while let Ok(entries) = self.reader.read(read.zxid(), u64::MAX, READ_BYTES) {
@@ -147,7 +147,7 @@ impl SnapshotAndFetchWorker {
                 }
             }
             if read == before {
-                // Old files may have gone meanwhile.
+                // Old log files may have been purged concurrently.
                 let base = self.reader.base();
                 if base <= read {
                     break;
@@ -160,7 +160,7 @@ impl SnapshotAndFetchWorker {
 }
 
 fn apply(tree: &mut Tree, entry: &Entry) -> Result<(), Malformed> {
-    // Nobody is served yet: nobody watches, and nobody waits for an answer.
+    // No clients are served yet, so there are no watches to trigger or replies to send.
     let _ = tree.apply(entry.position, txn::decode(&entry.data)?, &mut Vec::new());
     Ok(())
 }
@@ -174,7 +174,8 @@ mod tests {
     use znodes::Settings;
     use zookeeper_storage::{Options, open};
 
-    /// Begins a snapshot, gives one other command, and then 20 fetches. Returns after how many fetches the snapshot was saved.
+    /// Queues a snapshot, an optional other command and 20 fetches. Returns the number of fetches completed before the snapshot
+    /// was saved.
     fn saved_after(other: impl FnOnce(ReceivedSnapshot) -> Option<SnapshotAndFetchCommand>) -> Option<usize> {
         let folder = tempfile::tempdir().unwrap();
         let disk = storage::Disk::real(folder.path());

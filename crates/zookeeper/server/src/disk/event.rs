@@ -11,24 +11,24 @@ use zookeeper_storage::PublishedSnapshot;
 pub(crate) enum DiskEvent {
     /// Everything up to this ticket is synced.
     Persisted {
-        /// The last of what was written.
+        /// The ticket of the last write.
         ticket: Ticket,
-        /// How long the sync took.
+        /// Duration of the fsync.
         took: Duration,
-        /// How many writes it covered.
+        /// Number of writes in the batch.
         count: usize,
     },
-    /// Old entries.
+    /// Entries read from the log.
     Fetched { reader: FetchRecipient, entries: Vec<Entry> },
     /// The snapshot being taken is durable.
     Saved(PublishedSnapshot),
-    /// The snapshot that arrived is in force, with what followed it, and this is the tree that it holds.
+    /// The received snapshot and the entries after it are installed, resulting in `tree`.
     Installed { position: Position, tree: Box<Tree> },
-    /// The disk failed, or holds what cannot be understood: the server stops.
+    /// An I/O error or corrupt data. The server stops.
     Failed(FatalError),
 }
 
-/// Tells the protocol's loop why a thread of the disk ended before its time.
+/// Returns a callback that reports a disk thread's error or panic to the protocol loop.
 pub(super) fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
     move |why| {
         let _ = events.send(DiskEvent::Failed(why.unwrap_or(FatalError::Panicked)));

@@ -15,18 +15,17 @@ use zookeeper_storage::{Lock, Log, PublishedSnapshot, SetAsideData, SyncedTempor
 
 /// A command for the log thread. Commands run in order.
 pub(crate) enum LogCommand {
-    /// Write and sync these.
+    /// Write and sync a batch.
     Persist(Vec<Persist>),
-    /// A snapshot is durable: begin a new file.
+    /// Start a new log file after a snapshot has become durable.
     Cut(PublishedSnapshot),
-    /// Let go what nobody needs, file by file, while there is nothing to write.
+    /// Remove obsolete files one at a time while no writes are pending.
     Purge,
-    /// What was made of a leader's snapshot takes the place of the log. `tree` is what it holds: everything of the log up to `shared`,
-    /// surely, and of the rest nobody knows.
+    /// Replace the log with a snapshot of `tree`. It contains the local log up to `last_common`, and may lack later entries.
     Install { sealed: SyncedTemporarySnapshot, tree: Box<Tree>, shared: Position },
 }
 
-/// Starts the log thread. `lock` keeps other processes out of the folder for as long as the thread may write.
+/// Starts the log thread, which holds the directory `lock` for as long as it can write.
 pub(crate) fn start(log: Log, lock: Lock, events: UnboundedSender<DiskEvent>) -> std::io::Result<DiskThread<LogCommand>> {
     let failed = failed(events.clone());
     DiskThread::start("log".to_owned(), failed, move |commands| {
@@ -34,13 +33,13 @@ pub(crate) fn start(log: Log, lock: Lock, events: UnboundedSender<DiskEvent>) ->
         let mut writer = LogWorker { log, events, purges: false };
         write_log(&mut writer, commands).map_err(FatalError::from)?;
         if let Err(fault) = writer.log.close() {
-            error!(%fault, "the log could not be closed");
+            error!(%fault, "failed to close the transaction log");
         }
         Ok(())
     })
 }
 
-/// Has old files purged now, and then each time that `interval` has passed (Java: `DatadirCleanupManager`).
+/// Requests a purge now and after every `interval` (Java: `DatadirCleanupManager`).
 pub(crate) async fn purge_each(commands: Sender<LogCommand>, interval: Duration) {
     while commands.send(LogCommand::Purge).is_ok() {
         sleep(interval).await;
@@ -50,7 +49,7 @@ pub(crate) async fn purge_each(commands: Sender<LogCommand>, interval: Duration)
 struct LogWorker {
     log: Log,
     events: UnboundedSender<DiskEvent>,
-    /// There may be files that nobody needs.
+    /// Whether obsolete files may remain.
     purges: bool,
 }
 
@@ -74,7 +73,7 @@ impl LogWriter for LogWorker {
 
     fn carry_out(&mut self, command: LogCommand) -> Result<(), Fault> {
         match command {
-            LogCommand::Persist(_) => unreachable!("it is a write"),
+            LogCommand::Persist(_) => unreachable!("writes are handled by persist"),
             LogCommand::Cut(covered) => self.log.cut(&covered),
             LogCommand::Purge => {
                 self.purges = true;
@@ -95,11 +94,11 @@ impl LogWriter for LogWorker {
             return Ok(false);
         }
         match self.log.purge() {
-            Ok(Some(file)) => info!(file, "removed: no snapshot that is kept needs it"),
+            Ok(Some(file)) => info!(file, "purged file that no retained snapshot needs"),
             Ok(None) => self.purges = false,
-            // Java goes on, too, and tries again the next time.
+            // Like Java, continue and retry at the next purge.
             Err(fault) if fault.action == DiskOperation::Remove => {
-                warn!(%fault, "old files are left where they are: the oldest goes first, and cannot be removed");
+                warn!(%fault, "purge stopped: failed to remove the oldest file");
                 self.purges = false;
             }
             Err(fault) => return Err(fault),
@@ -109,7 +108,7 @@ impl LogWriter for LogWorker {
 }
 
 impl LogWorker {
-    /// Nobody's transactions go without a word.
+    /// Logs data that was set aside, so that transactions are never dropped silently.
     fn tell_set_aside(&mut self) {
         for SetAsideData { folder, last, after } in self.log.take_set_aside() {
             let last = format_args!("{:x}", last.zxid());
@@ -117,23 +116,24 @@ impl LogWorker {
                 warn!(
                     %folder,
                     zxid = last,
-                    "the leader's snapshot has taken the place of all that this server held, which may be nowhere else: it was set aside. \
-                     To get it back, start a server of its own on that folder; if nobody misses anything, remove it"
+                    "the leader's snapshot replaced all local data. The old data may be the only copy and was moved to this \
+                     directory. To recover it, start a standalone server on the directory; otherwise delete it"
                 );
             } else {
                 warn!(
                     %folder,
                     after = format_args!("{:x}", after.zxid()),
                     zxid = last,
-                    "the leader's tree bears no trace of the last transactions of this server's log. They may be nowhere else, so they were set aside. \
-                     ZooKeeper's zkTxnLogToolkit.sh shows them; if nobody misses anything, remove the folder"
+                    "the last transactions in the local log were not found in the leader's tree. They may be the only copy \
+                     and were moved to this directory. Inspect them with ZooKeeper's zkTxnLogToolkit.sh, and delete the \
+                     directory if they are not needed"
                 );
             }
         }
     }
 
     fn tell(&self, event: DiskEvent) {
-        // A member that is gone needs no answer.
+        // The receiver is gone during shutdown.
         let _ = self.events.send(event);
     }
 }

@@ -14,34 +14,33 @@ use zookeeper_storage::SnapshotReader;
 #[derive(Clone, Debug)]
 pub(crate) struct TreeFactory {
     settings: Arc<Settings>,
-    /// What `/zookeeper/config` says. `None`: this server stands alone, and says nothing there.
+    /// The contents of `/zookeeper/config`. `None` in standalone mode or with reconfig enabled.
     configuration: Option<Arc<str>>,
 }
 
 impl TreeFactory {
     pub(crate) fn new(config: &Config, settings: Settings) -> TreeFactory {
-        // Where the log changes the list, the tree has it from there.
+        // With reconfig enabled, the tree gets the membership from the log.
         let is_given = !config.is_standalone() && config.reconfig.is_none();
         let configuration = is_given.then(|| config.ensemble.to_string().into());
         TreeFactory { settings: Arc::new(settings), configuration }
     }
 
-    /// The tree of a server without any data.
     pub(crate) fn empty(&self) -> Tree {
         self.settle(Tree::new(Settings::clone(&self.settings)))
     }
 
-    /// What the first snapshot of a new server holds.
+    /// The initial snapshot of a new server.
     pub(crate) fn first_snapshot(&self) -> Vec<Bytes> {
         Tree::new(Settings::clone(&self.settings)).detached_snapshot(1 << 20).collect()
     }
 
-    /// The tree that these pieces of a snapshot make.
+    /// Builds a tree from snapshot chunks.
     pub(crate) fn tree(&self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Tree, RestoreError> {
         Tree::restore_with(Settings::clone(&self.settings), chunks).map(|tree| self.settle(tree))
     }
 
-    /// The tree that a snapshot holds.
+    /// Loads a tree from a snapshot file.
     pub(crate) fn read(&self, mut reader: SnapshotReader) -> Result<Tree, FatalError> {
         let mut failed = None;
         let mut chunks = std::iter::from_fn(|| {
@@ -51,7 +50,8 @@ impl TreeFactory {
             })
         });
         let tree = self.tree(&mut chunks);
-        // What the checksums say comes first: a tree made of wrong bytes is none, and its complaint is beside the point.
+        // Read to the end to verify the checksums. A checksum error takes precedence over a decoding error that it may have
+        // caused.
         chunks.by_ref().for_each(drop);
         match failed {
             Some(error) => Err(FatalError::Data(error.to_string())),
@@ -59,7 +59,7 @@ impl TreeFactory {
         }
     }
 
-    /// Each server says by itself, in no transaction, how its ensemble is configured.
+    /// Sets `/zookeeper/config` locally, outside any transaction.
     fn settle(&self, mut tree: Tree) -> Tree {
         if let Some(configuration) = &self.configuration {
             let millis = i64::try_from(wall().0.as_millis()).unwrap_or(i64::MAX);

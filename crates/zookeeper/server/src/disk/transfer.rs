@@ -12,14 +12,14 @@ use tokio::task::spawn_blocking;
 use zookeeper_storage::{ReceiveProgress, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot};
 use zookeeper_wire::quorum::snapshot::signature;
 
-/// How many pieces wait between the network and the disk.
+/// Maximum number of chunks buffered between the network and the disk.
 const PIECES: usize = 4;
 
-/// Receives other servers' snapshots and sends this server's.
+/// Sends and receives snapshots.
 pub(crate) struct SnapshotTransfers {
     snapshots: Snapshots,
     restorer: TreeFactory,
-    /// The one that is here whole and not yet in force.
+    /// A complete snapshot that is not installed yet.
     arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
 }
 
@@ -35,12 +35,11 @@ impl SnapshotTransfers {
         SnapshotTransfers { snapshots, restorer, arrived: Arc::default() }
     }
 
-    /// Takes the snapshot that arrived.
     pub(crate) fn take_arrived(&self) -> Option<ReceivedSnapshot> {
-        self.arrived.lock().expect("nobody panics while holding it").take()
+        self.arrived.lock().expect("lock poisoned").take()
     }
 
-    /// How the quorum port begins to receive one.
+    /// The callback with which the quorum port starts receiving a snapshot.
     pub(crate) fn receiver(&self) -> BeginSnapshot {
         let (snapshots, restorer, arrived) = (self.snapshots.clone(), self.restorer.clone(), self.arrived.clone());
         Box::new(move |from, position| {
@@ -55,7 +54,7 @@ impl SnapshotTransfers {
         })
     }
 
-    /// The snapshot of `position`, as it goes to a learner: its body, and the words that end the transfer.
+    /// Streams the snapshot at `position` to a learner, followed by the signature.
     pub(crate) fn send(&self, position: Position) -> OutgoingSnapshot {
         let (feed, pieces) = mpsc::channel(PIECES);
         let snapshots = self.snapshots.clone();
@@ -75,12 +74,12 @@ fn read(snapshots: &Snapshots, position: Position, feed: &mpsc::Sender<Result<By
             return Ok(());
         }
     }
-    // Only now is known that all of it was right.
+    // Send the signature only after the entire snapshot has been verified.
     let _ = feed.blocking_send(Ok(signature()));
     Ok(())
 }
 
-/// Writes all pieces, as long as they come.
+/// Writes chunks until the snapshot is complete or the transfer fails.
 fn receive(
     mut receiving: SnapshotReceiver,
     restorer: &TreeFactory,
@@ -103,7 +102,7 @@ fn receive(
     let _ = receiving.discard();
 }
 
-/// Keeps a whole snapshot that makes sense, in place of an earlier one that the member has not asked for.
+/// Validates a complete snapshot and stages it, discarding any earlier one that was not installed.
 fn keep(
     receiving: SnapshotReceiver,
     restorer: &TreeFactory,
@@ -121,7 +120,7 @@ fn keep(
             return Err(error);
         }
     };
-    let earlier = arrived.lock().expect("nobody panics while holding it").replace(ReceivedSnapshot { sealed, tree });
+    let earlier = arrived.lock().expect("lock poisoned").replace(ReceivedSnapshot { sealed, tree });
     if let Some(earlier) = earlier {
         let _ = earlier.sealed.discard();
     }

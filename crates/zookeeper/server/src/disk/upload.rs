@@ -11,7 +11,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use znodes::ConfigZnodeContent;
 use zookeeper_storage::{SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot};
 
-/// Bytes of a tree that are written at a time.
+/// Chunk size for writing the snapshot.
 const PIECE: usize = 1 << 20;
 
 /// Builds trees from uploaded files, and snapshots from those trees.
@@ -23,7 +23,7 @@ pub(crate) struct UploadedSnapshotImporter {
 /// The tree read from a complete upload.
 pub(crate) struct UploadedTree {
     tree: Box<Tree>,
-    /// The latest transaction of which it tells.
+    /// The highest zxid in the tree.
     pub(crate) latest: Position,
 }
 
@@ -32,7 +32,7 @@ impl UploadedSnapshotImporter {
         UploadedSnapshotImporter { snapshots, restorer }
     }
 
-    /// Reads a file whose bytes arrive as `pieces`, or says what is wrong with it. It is kept on the disk until it was read.
+    /// Spools `chunks` to a temporary file, then loads and validates it.
     pub(crate) fn read(&self, pieces: mpsc::Receiver<Bytes>) -> JoinHandle<Result<UploadedTree, String>> {
         let (snapshots, restorer) = (self.snapshots.clone(), self.restorer.clone());
         spawn_blocking(move || {
@@ -43,7 +43,7 @@ impl UploadedSnapshotImporter {
         })
     }
 
-    /// Makes of it the snapshot of `position`: synced, and not yet in force.
+    /// Writes and syncs the tree as the snapshot at `position`, without installing it.
     pub(crate) fn seal(
         &self,
         upload: UploadedTree,
@@ -65,18 +65,18 @@ fn read(file: &mut UploadedSnapshot, mut pieces: mpsc::Receiver<Bytes>, restorer
         file.write(&piece).map_err(|fault| fault.to_string())?;
     }
     let reader = file.read().map_err(|error| error.to_string())?;
-    // The operator knows nothing of the name that the file has here.
+    // The temporary file name means nothing to the operator.
     restorer.read(reader).map_err(|error| error.to_string().replace(&file.name(), "the snapshot"))
 }
 
-/// Refuses a tree that this server could not serve, or would not start on.
+/// Rejects a tree that this server could not serve or restart from.
 fn judge(tree: Tree) -> Result<UploadedTree, String> {
     if tree.stat("/zookeeper").is_none() {
-        return Err("the snapshot has no node /zookeeper".to_owned());
+        return Err("invalid snapshot: the /zookeeper node is missing".to_owned());
     }
     if let Some(path) = tree.unrecognized_ttl() {
         return Err(format!(
-            "the snapshot's node {path} has a time to live: start every server with extendedTypesEnabled=true first"
+            "the snapshot contains the TTL node {path}: start every server with extendedTypesEnabled=true first"
         ));
     }
     Ok(UploadedTree { latest: tree.max_zxid(), tree: Box::new(tree) })
@@ -86,7 +86,7 @@ fn write(tree: &mut Tree, mut writer: SnapshotWriter) -> Result<SyncedTemporaryS
     let mut cursor = tree.begin_snapshot();
     while let Some(piece) = tree.snapshot_chunk(&mut cursor, PIECE) {
         if let Err(fault) = writer.write(&piece) {
-            // The disk may be full, and the log needs it.
+            // The disk may be full, so free the space for the transaction log.
             let _ = writer.discard();
             return Err(fault);
         }

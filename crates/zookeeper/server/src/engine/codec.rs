@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use znodes::{ClientWriteRequest, Tree, Txn, TxnOpCode};
 use zookeeper_wire::{Malformed, request, txn};
 
-/// Bytes of a [`EncodeBuffer`], and with how few left another one is begun.
+/// Allocation size of an [`EncodeBuffer`]. A new block is allocated when less than `BLOCK_BYTES_MIN` remains.
 const BLOCK_BYTES: usize = 64 << 10;
 const BLOCK_BYTES_MIN: usize = 2 << 10;
 
@@ -19,7 +19,7 @@ pub(crate) struct ZooKeeperCodec {
     transactions: EncodeBuffer,
 }
 
-/// A buffer shared by values that are encoded one after the other and dropped in about the same order.
+/// A buffer shared by values that are encoded sequentially and dropped in roughly the same order.
 #[derive(Default)]
 struct EncodeBuffer(RefCell<BytesMut>);
 
@@ -35,8 +35,8 @@ impl EncodeBuffer {
 }
 
 impl ZooKeeperCodec {
-    /// Takes no string and no buffer longer than `length_max` from those who forward requests. The end of a session names its ephemeral
-    /// nodes, or not.
+    /// `length_max` limits strings and buffers in forwarded requests. With `close_session_txn`, a close-session transaction lists
+    /// its ephemeral nodes.
     pub(crate) fn new(length_max: usize, names_ephemerals: bool) -> ZooKeeperCodec {
         ZooKeeperCodec { length_max, names_ephemerals, requests: EncodeBuffer::default(), transactions: EncodeBuffer::default() }
     }
@@ -58,7 +58,7 @@ impl replica::Codec for ZooKeeperCodec {
         Ok((RequestId(request::id(request.session, request.cxid)), request))
     }
 
-    /// What is logged is not what was asked for but what comes of it.
+    /// The log stores the resulting transaction, not the request.
     fn encode(&self, _: RequestId, command: &Txn, _: Bytes) -> Bytes {
         if command.header.kind == TxnOpCode::CLOSE_SESSION && !self.names_ephemerals {
             return txn::encode_bare_end(command);

@@ -1,6 +1,6 @@
 //! Dates as Java's `Date.toString` writes them.
 
-/// `Sun Nov 22 00:31:48 UTC 2026`, of milliseconds since 1970.
+/// Formats Unix milliseconds as `Sun Nov 22 00:31:48 UTC 2026`.
 pub(super) fn date(millis: u64) -> String {
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
     const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
@@ -17,8 +17,8 @@ pub(super) fn date(millis: u64) -> String {
     )
 }
 
-/// Year, month from 0, and day of a day since 1970: in eras of 400 years that begin in March, so that leap days come last (Howard
-/// Hinnant, "chrono-Compatible Low-Level Date Algorithms", `civil_from_days`).
+/// Converts days since 1970 to (year, zero-based month, day). Uses 400-year eras that start in March, so that leap days come last
+/// (Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", `civil_from_days`).
 fn civil(days: u64) -> (u64, usize, u64) {
     let days = days + 719_468;
     let (era, of_era) = (days / 146_097, days % 146_097);

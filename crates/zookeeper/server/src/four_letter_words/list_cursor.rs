@@ -1,8 +1,8 @@
-//! Lists that may be too long to produce in one step: watches and ephemeral nodes.
+//! Paged listings of watches and ephemeral nodes, which may be too large to generate at once.
 //!
-//! They are sent page by page. Other tasks run between two pages, and the next page is made once the client has read the last one. So a
-//! list of any length needs the memory of one page. An item that exists from the first page to the last is listed exactly once. An item
-//! that is added or removed meanwhile may or may not be listed.
+//! The next page is generated once the client has read the previous one, so memory use is bounded by one page, and other tasks
+//! run in between. An item that exists throughout is listed exactly once. An item that is added or removed concurrently may or
+//! may not be listed.
 
 use crate::clients::Clients;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use zookeeper_member::ConnectionId;
 
-/// A page has a little more.
+/// Target page size. A page may exceed it slightly.
 const PAGE_BYTES: usize = 64 << 10;
 
 /// A list, and the position up to which it was written.
@@ -35,15 +35,15 @@ pub(crate) enum SessionOrPath<'a> {
 
 /// The output to which a list is written.
 pub(crate) trait ListSink {
-    /// What follows belongs to this one.
+    /// Starts the group of lines for `name`.
     fn heading(&mut self, name: SessionOrPath<'_>);
     fn line(&mut self, name: SessionOrPath<'_>);
-    /// Bytes on it.
+    /// Size of the current page, in bytes.
     fn len(&self) -> usize;
 }
 
 impl PathListCursor {
-    /// Writes the next page. Whether there are more.
+    /// Writes the next page. Returns whether more pages follow.
     pub(crate) fn tell(&mut self, clients: &Clients, sheet: &mut impl ListSink) -> bool {
         let connections = clients.connections();
         match self {
@@ -70,7 +70,7 @@ impl PathListCursor {
     }
 }
 
-/// Tells whose paths there are, from `place` on.
+/// Writes one page of paths grouped by session, resuming after `cursor`.
 fn paths<K: Ord + Copy, P>(
     all: &BTreeMap<K, P>,
     set: fn(&P) -> &BTreeSet<Arc<str>>,

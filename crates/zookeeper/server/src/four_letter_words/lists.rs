@@ -1,4 +1,4 @@
-//! `cons`, `dump`, `hash` and the watches: lists.
+//! The listing commands: `cons`, `dump`, `hash`, `wchs`, `wchc` and `wchp`.
 
 use super::date::date;
 use super::list_cursor::{ListSink, PathListCursor, SessionOrPath};
@@ -9,7 +9,6 @@ use runtime::clock::wall;
 use std::collections::BTreeMap;
 use zookeeper_member::ConnectionSummary;
 
-/// `cons`.
 pub(super) fn cons(clients: &Clients) -> String {
     let mut text = String::new();
     connections(clients, false, &mut text);
@@ -68,13 +67,13 @@ pub(super) fn dump(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>
     (text, Some(Box::new(RemainingOutput { roll: PathListCursor::Ephemerals(None), colon: ":", end: silences })))
 }
 
-/// Which sessions end when.
+/// Appends the sessions, grouped by expiry time.
 fn expiries(expiries: BTreeMap<Instant, Vec<i64>>, now: Instant, text: &mut String) {
     let named = expiries.into_iter().map(|(at, ids)| (at, ids.into_iter().map(|id| format!("0x{id:x}")).collect()));
     sets(named.collect(), now, text);
 }
 
-/// When which connections are closed for their silence.
+/// Lists the connections, grouped by idle deadline.
 fn silences(clients: &Clients) -> String {
     let now = clients.core().clock().now();
     let mut silences: BTreeMap<Instant, Vec<String>> = BTreeMap::new();
@@ -86,7 +85,7 @@ fn silences(clients: &Clients) -> String {
     text
 }
 
-/// What ends when (Java: `ExpiryQueue.dump`).
+/// Appends the expiry buckets (Java: `ExpiryQueue.dump`).
 fn sets(sets: BTreeMap<Instant, Vec<String>>, now: Instant, text: &mut String) {
     let all: usize = sets.values().map(Vec::len).sum();
     *text += &format!("Sets ({})/({all}):\n", sets.len());
@@ -106,32 +105,30 @@ pub(super) fn hash(clients: &Clients) -> String {
     tree.digest_log().map(|(position, digest)| format!("{:x}: {}\n", position.zxid(), digest as i64)).collect()
 }
 
-/// `wchs`.
+/// `wchs`: watch totals.
 pub(super) fn wchs(clients: &Clients) -> String {
     let znodes::WatchSummary { watchers, paths, watches } = clients.connections().watches().summary();
     format!("{watchers} connections watching {paths} paths\nTotal watches:{watches}\n")
 }
 
-/// `wchc`: by session.
+/// `wchc`: watches by session.
 pub(super) fn wchc() -> (String, Option<Box<dyn PagedResponse>>) {
     (String::new(), Some(Box::new(RemainingOutput { roll: PathListCursor::Watchers(None), colon: "", end: |_| "\n".to_owned() })))
 }
 
-/// `wchp`: by path.
+/// `wchp`: watches by path.
 pub(super) fn wchp() -> (String, Option<Box<dyn PagedResponse>>) {
     (String::new(), Some(Box::new(RemainingOutput { roll: PathListCursor::Watched(None), colon: "", end: |_| "\n".to_owned() })))
 }
 
-/// The unsent rest of a response, after its first part.
+/// The remaining pages of a response.
 struct RemainingOutput {
     roll: PathListCursor,
-    /// What stands behind headings.
     colon: &'static str,
     end: fn(&Clients) -> String,
 }
 
 impl PagedResponse for RemainingOutput {
-    /// The next page of it, and whether there are more.
     fn next(&mut self, clients: &Clients) -> (String, bool) {
         let mut page = TextListWriter { text: String::new(), colon: self.colon };
         let goes_on = self.roll.tell(clients, &mut page);
@@ -152,7 +149,7 @@ impl TextListWriter {
     fn write(&mut self, name: SessionOrPath<'_>) {
         match name {
             SessionOrPath::Session(id) => self.text += &format!("0x{id:x}"),
-            // A client can watch a path that no node may have.
+            // A watched path need not be a valid znode path, so it may contain control characters.
             SessionOrPath::Path(path) => self.text += &storage::escape_controls(path, &[]),
         }
     }

@@ -8,14 +8,13 @@ use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use zookeeper_member::PacketSizes;
 
-/// The version whose behaviour this is, in the form in which clients and monitors look for it: what they can rely on is 3.9.3, and when
-/// that was released. Behind it, who says so.
+/// The version string in the format that clients and monitors parse: the compatible ZooKeeper release (3.9.3) with its date, and
+/// Quorate's version as a suffix.
 pub(crate) const VERSION: &str = concat!("3.9.3-quorate-", env!("CARGO_PKG_VERSION"), ", built on 2024-10-17 23:21 UTC");
 
-/// What this server is called.
 pub(crate) fn mode_name(mode: Mode) -> &'static str {
     match mode {
-        // Asked of a server that serves nobody this is not answered.
+        // Four-letter words never report this mode, because a looking server is not serving.
         Mode::Looking => "looking",
         Mode::Leader => "leader",
         Mode::Follower => "follower",
@@ -24,12 +23,12 @@ pub(crate) fn mode_name(mode: Mode) -> &'static str {
     }
 }
 
-/// The same of a server that may serve readers without a quorum.
+/// Like `mode_name`, but also reports read-only mode.
 pub(crate) fn server_state(clients: &Clients) -> &'static str {
     if clients.is_read_only() { "read-only" } else { mode_name(clients.core().mode()) }
 }
 
-/// In more words (Java: `QuorumPeer.getDetailedPeerState`); `None`: it stands alone.
+/// The detailed state, or `None` in standalone mode (Java: `QuorumPeer.getDetailedPeerState`).
 pub(crate) fn peer_state(mode: Mode) -> Option<&'static str> {
     match mode {
         Mode::Looking => Some("looking"),
@@ -40,12 +39,11 @@ pub(crate) fn peer_state(mode: Mode) -> Option<&'static str> {
     }
 }
 
-/// Bytes of the proposals of this leader.
 pub(crate) fn proposal_sizes(clients: &Clients) -> PacketSizes {
     clients.core().metrics().proposal_sizes
 }
 
-/// Values of this moment (Java: `ZooKeeperServer.registerMetrics`, `LeaderZooKeeperServer.registerMetrics`).
+/// Samples the gauges (Java: `ZooKeeperServer.registerMetrics`, `LeaderZooKeeperServer.registerMetrics`).
 pub(crate) fn gauges(clients: &Clients) -> Gauges {
     let (core, connections) = (clients.core(), clients.connections());
     let tree = core.tree();
@@ -75,7 +73,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ("min_client_response_size", GaugeNumber::Whole(least)),
         ("max_client_response_size", GaugeNumber::Whole(greatest)),
         ("auth_failed_count", whole(totals.auth_failed)),
-        // Of connections with TLS, and of others where both are let in.
+        // Java's gauges for TLS and port unification are always zero here.
         ("outstanding_tls_handshake", GaugeNumber::Whole(0)),
         ("non_mtls_remote_conn_count", GaugeNumber::Whole(0)),
         ("non_mtls_local_conn_count", GaugeNumber::Whole(0)),
@@ -116,7 +114,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
     gauges
 }
 
-/// Bytes of the files in a folder and those below (Java: `ZooKeeperServer.getDirSize`).
+/// Total size of the files in `dir`, recursively (Java: `ZooKeeperServer.getDirSize`).
 pub(crate) fn folder_bytes(folder: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(folder) else { return 0 };
     let of = |entry: std::fs::DirEntry| match entry.metadata() {

@@ -7,7 +7,7 @@ use std::fs::read_to_string;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-/// Where snapshots and logs are (Java: `FileTxnSnapLog`).
+/// The snapshot and transaction log directories (Java: `FileTxnSnapLog`).
 pub(crate) fn folders(config: &Config) -> (PathBuf, PathBuf) {
     let within = |folder: &Path| std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned()).join("version-2");
     (within(&config.data_dir), within(&config.data_log_dir))
@@ -64,7 +64,7 @@ pub(super) fn envi() -> String {
     std::iter::once("Environment:\n".to_owned()).chain(lines).collect()
 }
 
-/// Where the server runs, under Java's names; there is no Java of which to tell (Java: `Environment.list`).
+/// The environment under Java's property names, without the JVM-specific ones (Java: `Environment.list`).
 pub(crate) fn environment() -> Vec<(&'static str, String)> {
     let kernel = |file: &str| read_to_string(Path::new("/proc/sys/kernel").join(file)).unwrap_or_default().trim().to_owned();
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
@@ -88,7 +88,7 @@ pub(crate) fn environment() -> Vec<(&'static str, String)> {
     ]
 }
 
-/// A line of what the kernel knows of this process.
+/// Reads a size field from /proc/self/status.
 fn status_kilobytes(key: &str) -> u64 {
     let status = read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix(key));

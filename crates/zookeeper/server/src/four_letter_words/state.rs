@@ -7,7 +7,7 @@ use crate::replica_state::Mode;
 use std::fmt::Write;
 use zookeeper_member::PacketSizes;
 
-/// `srvr`; with its clients: `stat` (Java: `StatCommand`, `ServerStats.toString`).
+/// `srvr`, or `stat` if `with_clients` is set (Java: `StatCommand`, `ServerStats.toString`).
 pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
     let mut text = format!("Zookeeper version: {VERSION}\n");
     if clients.is_read_only() {
@@ -36,7 +36,7 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
         server_state(clients),
         tree.node_count()
     )
-    .expect("a String takes everything");
+    .expect("writing to a String cannot fail");
     if mode == Mode::Leader {
         let PacketSizes { last, least, greatest } = proposal_sizes(clients);
         text += &format!("Proposal sizes last/min/max: {last}/{least}/{greatest}\n");

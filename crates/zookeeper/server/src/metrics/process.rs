@@ -2,7 +2,7 @@
 
 use runtime::process_usage::{ProcessUsage, open_files, open_files_max};
 
-/// The lines for Prometheus.
+/// Renders the process metrics in the Prometheus text format.
 pub(crate) fn process() -> String {
     let usage = ProcessUsage::read();
     let of = |value: fn(&ProcessUsage) -> f64| usage.as_ref().map(value);

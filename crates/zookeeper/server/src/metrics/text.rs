@@ -6,23 +6,21 @@ use zookeeper_member::Distribution;
 
 /// A metric's value, as passed to the code that lists the metrics.
 pub(super) enum MetricValueByType<'a> {
-    /// Goes up and down.
     Gauge(GaugeNumber),
-    /// Only goes up.
     Counter(u64),
-    /// Of many values: how many, and what they come to.
+    /// Count, sum, mean, minimum and maximum.
     Summary(&'a Distribution),
-    /// Of many values, and how they are spread.
+    /// A summary with percentiles.
     Distribution(&'a Distribution),
 }
 
 const QUANTILES: [(&str, f64); 4] = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
 
-/// Of Java's Prometheus provider, which tells the median of a plain summary, too (`PrometheusMetricsProvider.PrometheusSummary`).
+/// Java's Prometheus provider exports the median even for a basic summary (`PrometheusMetricsProvider.PrometheusSummary`).
 const PLAIN: &[f64] = &[0.5];
 const SPREAD: &[f64] = &[0.5, 0.9, 0.99];
 
-/// As `mntr` says it (Java: `AvgMinMaxCounter.values`, `AvgMinMaxPercentileCounter.values`).
+/// Expands a metric into `mntr` pairs (Java: `AvgMinMaxCounter.values`, `AvgMinMaxPercentileCounter.values`).
 pub(super) fn flatten(name: &str, value: MetricValueByType<'_>, lines: &mut Vec<(String, GaugeNumber)>) {
     match value {
         MetricValueByType::Gauge(gauge) => lines.push((name.to_owned(), gauge)),
@@ -48,8 +46,7 @@ fn whole(value: u64) -> GaugeNumber {
     GaugeNumber::Whole(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
-/// As Prometheus reads it. Counters keep ZooKeeper's names, which do not end in `_total`: its own provider writes them so, and dashboards
-/// ask for them so.
+/// Renders the Prometheus text format. Counters have no `_total` suffix, to match ZooKeeper's provider and existing dashboards.
 pub(super) fn prometheus(seen: &MetricsInput<'_>) -> String {
     let mut text = String::new();
     seen.each(&mut |name, value| match value {
@@ -65,7 +62,7 @@ fn summary(text: &mut String, name: &str, spread: &Distribution, shares: &[f64])
     let summary = spread.summary();
     put(text, format_args!("# TYPE {name} summary\n"));
     for &share in shares {
-        // Of nothing there is no median.
+        // Quantiles of an empty summary are undefined.
         let value = if summary.count() == 0 { f64::NAN } else { spread.quantile(share) as f64 };
         put(text, format_args!("{name}{{quantile=\"{share}\"}} {value}\n"));
     }
@@ -73,10 +70,10 @@ fn summary(text: &mut String, name: &str, spread: &Distribution, shares: &[f64])
 }
 
 fn put(text: &mut String, line: fmt::Arguments<'_>) {
-    text.write_fmt(line).expect("a String takes everything");
+    text.write_fmt(line).expect("writing to a String cannot fail");
 }
 
-/// As Java prints a long or a double.
+/// Formats like a Java `long` or `double`.
 impl fmt::Display for GaugeNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,10 +1,10 @@
-//! Updates the member side's metrics during its turns.
+//! Updates the member's metrics from the event loops.
 
 use super::MemberCounters;
 use consensus::{Append, Instant, Persist, Position, Role};
 use std::time::Duration;
 
-/// The state kept between turns to compute these metrics. Each loop has its own.
+/// State carried between iterations to compute the metrics. Each loop has one instance.
 #[derive(Default)]
 pub(crate) struct MetricsTransitionTracker {
     role: Option<Role>,
@@ -16,7 +16,7 @@ pub(crate) struct MetricsTransitionTracker {
 }
 
 impl MetricsTransitionTracker {
-    /// This server is something else now. If that ends an election: how many milliseconds it took.
+    /// Records a role change. If it ends an election, returns the election's duration in milliseconds.
     pub(crate) fn on_role(&mut self, metrics: &mut MemberCounters, now: Instant, role: Role) -> Option<u64> {
         let looks = |role: Role| matches!(role, Role::Candidate | Role::PreCandidate);
         let mut took = None;
@@ -31,7 +31,7 @@ impl MetricsTransitionTracker {
         took
     }
 
-    /// Clients are served, or are not any more.
+    /// Called when the server starts or stops serving.
     pub(crate) fn on_serving(&mut self, metrics: &mut MemberCounters, now: Instant, serving: bool) {
         self.is_serving = serving;
         if !serving {
@@ -41,7 +41,7 @@ impl MetricsTransitionTracker {
         }
     }
 
-    /// This is to be written.
+    /// Counts the proposals in a log write.
     pub(crate) fn on_persist(&mut self, metrics: &mut MemberCounters, persist: &Persist) {
         let Some(Append { entries, .. }) = &persist.append else { return };
         if self.role == Some(Role::Leader) {
@@ -52,25 +52,23 @@ impl MetricsTransitionTracker {
         }
     }
 
-    /// The log was synced; `count` writes waited for it.
+    /// Records an fsync that covered `count` writes.
     pub(crate) fn on_synced(&mut self, metrics: &mut MemberCounters, took: Duration, count: usize) {
         metrics.fsynctime.add(millis(took));
         metrics.sync_processor_batch_size.add(count as u64);
     }
 
-    /// A snapshot is begun …
     pub(crate) fn on_snapshot(&mut self, now: Instant) {
         self.snapshot_since = Some(now);
     }
 
-    /// … and durable.
     pub(crate) fn on_saved(&mut self, metrics: &mut MemberCounters, now: Instant) {
         if let Some(since) = self.snapshot_since.take() {
             metrics.snapshottime.add(millis(now.since(since)));
         }
     }
 
-    /// The tree holds everything up to `applied`. Before it serves, a server only repeats what was committed earlier.
+    /// Counts the commits up to `applied`. Entries applied before serving are replayed history and are not counted.
     pub(crate) fn on_applied(&mut self, metrics: &mut MemberCounters, role: Role, applied: Position) {
         let before = std::mem::replace(&mut self.applied, applied);
         let from = if before.epoch == applied.epoch { before.index } else { 0 };
@@ -111,7 +109,7 @@ mod tests {
     fn what_is_applied_is_counted_once() {
         let (mut tally, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
         tally.on_applied(&mut metrics, Role::Leader, Position::new(1, 3));
-        assert_eq!(metrics.commit_count, 0, "that was committed before the start");
+        assert_eq!(metrics.commit_count, 0, "replayed entries are not counted");
         tally.on_serving(&mut metrics, Instant::ZERO, true);
         for (epoch, index) in [(1, 5), (1, 5), (1, 9), (2, 2)] {
             tally.on_applied(&mut metrics, Role::Leader, Position::new(epoch, index));

@@ -11,19 +11,20 @@ use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 use zookeeper_wire::config::HostPort;
 
-/// When no connection can be accepted, for want of files say, there may be one a moment later.
+/// Delay after a failed `accept`, for example when file descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Connects to whichever of these takes it first, each in its turn. Names are looked up anew: where a server runs may have changed.
+/// Tries the endpoints in order and returns the first connection. Names are resolved on every call, because a server may have
+/// moved.
 ///
-/// Refused means that no process listens at any of them: every address that the names stand for has said so.
+/// `LinkLoss::Refused` means that every resolved address refused the connection, so no process is listening.
 pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<TcpStream, LinkLoss> {
     let mut how = LinkLoss::Refused;
     for place in places {
         let addresses = match timeout(patience, lookup_host((place.host.as_str(), place.port))).await {
             Ok(Ok(addresses)) => addresses.collect(),
             Ok(Err(error)) => {
-                debug!(%place, %error, "cannot be looked up");
+                debug!(%place, %error, "failed to resolve peer address");
                 Vec::new()
             }
             Err(_) => Vec::new(),
@@ -34,7 +35,7 @@ pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<T
         for address in addresses {
             match timeout(patience, dial(address)).await {
                 Ok(Ok(stream)) => {
-                    // What is written is to leave at once; it was gathered before.
+                    // Writes are already batched, so disable Nagle's algorithm.
                     let _ = stream.set_nodelay(true);
                     return Ok(stream);
                 }
@@ -61,7 +62,6 @@ async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     TcpStream::connect(address).await
 }
 
-/// Between two attempts to take a port.
 const TAKE_AGAIN: Duration = Duration::from_secs(1);
 /// A warning is logged once per this many failed attempts.
 const TOLD_OF: u32 = 30;
@@ -77,7 +77,7 @@ impl ReservedPort {
     pub(crate) fn new(address: SocketAddr) -> Result<ReservedPort, StartError> {
         let take = || {
             let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-            // What is left of the connections of an earlier process does not matter.
+            // Allow binding while connections of a previous process are in TIME_WAIT.
             socket.set_reuseaddr(true)?;
             socket.bind(address)?;
             Ok(ReservedPort { address: socket.local_addr()?, socket })
@@ -90,14 +90,13 @@ impl ReservedPort {
         self.address
     }
 
-    /// Lets others in.
     pub(crate) fn listen(self, backlog: u32) -> Result<TcpListener, StartError> {
         let ReservedPort { socket, address } = self;
         socket.listen(backlog).map_err(|source| StartError::Listen { address, source })
     }
 }
 
-/// Takes the ports of these places, or, if `everywhere`, their ports on all addresses of this machine.
+/// Binds the endpoints, or their ports on the wildcard address if `all_ips` is set.
 pub(crate) async fn take(places: &[HostPort], everywhere: bool) -> Result<Vec<ReservedPort>, StartError> {
     let mut taken = Vec::new();
     for place in places {
@@ -107,8 +106,8 @@ pub(crate) async fn take(places: &[HostPort], everywhere: bool) -> Result<Vec<Re
     Ok(taken)
 }
 
-/// The same, tried once a second and `attempts` times, or for ever if that is 0 (Java: `QuorumCnxManager.Listener`). A container's own name may be known, or
-/// be its own, only some time after its start; and the process before this one may still have the port.
+/// Like `bind`, with up to `attempts` tries one second apart; 0 means unlimited (Java: `QuorumCnxManager.Listener`). A
+/// container's host name may resolve correctly only some time after startup, and a previous process may still hold the port.
 pub(crate) async fn take_in_time(places: &[HostPort], everywhere: bool, attempts: u32) -> Result<Vec<ReservedPort>, StartError> {
     take_again(places, everywhere, attempts, TAKE_AGAIN).await
 }
@@ -124,7 +123,7 @@ async fn take_again(
         match take(places, everywhere).await {
             Err(error) if attempt != attempts => {
                 if attempt % TOLD_OF == 1 {
-                    warn!(%error, "this server waits for its ports: other servers cannot reach it yet");
+                    warn!(%error, "failed to bind the peer ports, retrying: peers cannot connect yet");
                 }
             }
             taken => return taken,
@@ -134,13 +133,13 @@ async fn take_again(
     }
 }
 
-/// Lets other servers in.
+/// Starts listening on the bound peer ports.
 pub(crate) fn listen(taken: Vec<ReservedPort>) -> Result<Vec<TcpListener>, StartError> {
     const BACKLOG: u32 = 1024;
     taken.into_iter().map(|port| port.listen(BACKLOG)).collect()
 }
 
-/// IPv6's takes IPv4's connections, too; a machine without IPv6 has only the other.
+/// The IPv6 wildcard, which also accepts IPv4, or the IPv4 wildcard if IPv6 is unavailable.
 fn wildcard() -> IpAddr {
     match std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)) {
         Ok(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -154,7 +153,7 @@ async fn look_up(place: &HostPort) -> Result<SocketAddr, StartError> {
     addresses.next().ok_or_else(|| unknown(ErrorKind::NotFound.into()))
 }
 
-/// The next connection of any of these listeners.
+/// Accepts the next connection, retrying on errors.
 pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
@@ -176,30 +175,30 @@ mod tests {
 
     #[tokio::test]
     async fn who_calls_at_a_port_that_is_only_taken_is_refused() {
-        let port = TcpListener::bind("127.0.0.1:0").await.and_then(|listener| listener.local_addr()).expect("a free port").port();
+        let port = TcpListener::bind("127.0.0.1:0").await.and_then(|listener| listener.local_addr()).expect("bind a free port").port();
         let places = [HostPort { host: "127.0.0.1".to_owned(), port }];
-        let taken = take(&places, false).await.expect("the port is free again");
+        let taken = take(&places, false).await.expect("rebind the port");
         assert_eq!(connect(&places, Duration::from_secs(10)).await.err(), Some(LinkLoss::Refused));
-        let _listeners = listen(taken).expect("nobody took it");
+        let _listeners = listen(taken).expect("listen");
         assert!(connect(&places, Duration::from_secs(10)).await.is_ok());
-        assert!(take(&places, false).await.is_err(), "somebody listens there");
+        assert!(take(&places, false).await.is_err(), "port is in use");
     }
 
     #[tokio::test]
     async fn a_port_is_waited_for_and_so_is_a_name_but_only_so_often() {
         const PAUSE: Duration = Duration::from_millis(1);
         let place = |host: &str, port| HostPort { host: host.to_owned(), port };
-        let other = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let places = [place("127.0.0.1", other.local_addr().expect("its address").port())];
+        let other = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
+        let places = [place("127.0.0.1", other.local_addr().expect("get local address").port())];
         assert!(take_again(&places, false, 3, PAUSE).await.is_err());
         let leave = async {
             sleep(20 * PAUSE).await;
             drop(other);
         };
         let (taken, ()) = tokio::join!(take_again(&places, false, 0, PAUSE), leave);
-        assert!(taken.is_ok(), "the other process has ended");
+        assert!(taken.is_ok(), "bind succeeds once the port is released");
 
-        // No name has a part of more than 63 letters.
+        // A DNS label is limited to 63 characters, so this name cannot resolve.
         let unknown = take_again(&[place(&"x".repeat(64), 1)], false, 2, PAUSE).await.err();
         assert!(matches!(unknown, Some(StartError::Unknown { .. })), "{unknown:?}");
     }

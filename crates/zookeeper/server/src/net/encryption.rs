@@ -1,7 +1,7 @@
-//! TLS, for clients and between servers.
+//! TLS for client and peer connections.
 //!
-//! A port may take both kinds of connections for a while, so that TLS can be switched on without an outage (Java: port unification): a TLS handshake
-//! begins with a byte with which nothing else begins.
+//! A port can accept both TLS and plaintext, so that TLS can be enabled without downtime (Java: port unification). The first byte
+//! identifies a TLS handshake unambiguously.
 
 use crate::net::socket::ClientOrPeerSocket;
 use std::io::{Error, ErrorKind, Result};
@@ -12,9 +12,9 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper_wire::config::HostPort;
 
-/// The type of a record with a part of a handshake (RFC 8446 §5.1).
+/// The TLS record type of a handshake (RFC 8446 §5.1).
 const HANDSHAKE: u8 = 22;
-/// So long a client may be without TLS, or a first word, where it may use it.
+/// Timeout for a new client to finish the TLS handshake or send its first plaintext bytes.
 const GREETING: Duration = Duration::from_secs(10);
 
 /// A client's socket, on the thread that serves it.
@@ -34,11 +34,11 @@ pub struct PeerTls {
 /// Which connections between servers use TLS, and whether host names are checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PeerTlsOptions {
-    /// `sslQuorum`: this server calls others so.
+    /// `sslQuorum`: use TLS for outgoing connections.
     pub calls: bool,
-    /// `portUnification`, or no `sslQuorum`: others may call it without.
+    /// Accept incoming plaintext connections: with `portUnification`, or without `sslQuorum`.
     pub is_optional: bool,
-    /// A certificate has to be for the host that shows it.
+    /// Require a certificate to match the host that presents it.
     pub checks_hosts: bool,
 }
 
@@ -46,24 +46,24 @@ pub struct PeerTlsOptions {
 #[derive(Clone, Debug)]
 pub struct ClientTls {
     acceptor: Acceptor,
-    /// `client.portUnification`: also at the port for those without.
+    /// `client.portUnification`: also accept TLS on the plaintext port.
     pub is_everywhere: bool,
 }
 
 impl PeerTls {
-    /// Reads the certificates.
+    /// Loads the certificates.
     pub fn new(settings: Settings, how: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
         let thread = start("tls-servers")?;
         let connector = Connector::new(settings.clone(), Some(thread.clone()))?;
         Ok(PeerTls { acceptor: Acceptor::new(settings, thread)?, connector, how })
     }
 
-    /// When the own certificate expires, in seconds since 1970.
+    /// Expiry time of this server's certificate, in Unix seconds.
     pub(crate) fn expires_at(&self) -> i64 {
         self.acceptor.expiry().expires_at()
     }
 
-    /// Goes on with a connection to another server, which is found at `places`.
+    /// Performs the TLS handshake, if enabled, on an outgoing connection to the peer at `endpoints`.
     pub(crate) async fn call(&self, socket: TcpStream, places: &[HostPort]) -> Result<ClientOrPeerSocket> {
         if !self.how.calls {
             return Ok(ClientOrPeerSocket::Plain(socket));
@@ -73,7 +73,7 @@ impl PeerTls {
         Ok(ClientOrPeerSocket::secure(secured))
     }
 
-    /// Goes on with a connection that another server has opened.
+    /// Performs the TLS handshake on an incoming connection, or accepts plaintext if allowed.
     pub(crate) async fn admit(&self, socket: TcpStream, from: SocketAddr) -> Result<ClientOrPeerSocket> {
         if self.how.is_optional && !speaks_tls(&socket).await? {
             return Ok(ClientOrPeerSocket::Plain(socket));
@@ -85,17 +85,17 @@ impl PeerTls {
 }
 
 impl ClientTls {
-    /// Reads the certificates.
+    /// Loads the certificates.
     pub fn new(settings: Settings, is_everywhere: bool) -> std::result::Result<ClientTls, TlsSetupError> {
         Ok(ClientTls { acceptor: Acceptor::new(settings, start("tls-clients")?)?, is_everywhere })
     }
 
-    /// When the own certificate expires, in seconds since 1970.
+    /// Expiry time of this server's certificate, in Unix seconds.
     pub(crate) fn expires_at(&self) -> i64 {
         self.acceptor.expiry().expires_at()
     }
 
-    /// Goes on with a client's connection: with its certificate, if it has shown one.
+    /// Performs the TLS handshake, or accepts plaintext if `is_optional`. Also returns the client's certificate, if any.
     pub(crate) async fn admit(
         &self,
         socket: TcpStream,
@@ -115,10 +115,10 @@ impl ClientTls {
 
 fn start(name: &str) -> std::result::Result<HandshakeThread, TlsSetupError> {
     HandshakeThread::start(name)
-        .map_err(|error| TlsSetupError::Settings(format!("cannot start a thread for handshakes: {error}")))
+        .map_err(|error| TlsSetupError::Settings(format!("failed to start the TLS handshake thread: {error}")))
 }
 
-/// Waits for the first byte, and leaves it there.
+/// Peeks at the first byte without consuming it.
 async fn speaks_tls(socket: &TcpStream) -> Result<bool> {
     let mut first = [0];
     Ok(socket.peek(&mut first).await? > 0 && first[0] == HANDSHAKE)

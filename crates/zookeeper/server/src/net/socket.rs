@@ -26,7 +26,7 @@ impl Drop for SelfClosingTlsSocket {
 }
 
 impl ClientOrPeerSocket {
-    /// To be called on a [`tokio::task::LocalSet`].
+    /// Must be called within a [`tokio::task::LocalSet`].
     pub(crate) fn secure(secured: EncryptedSocket) -> ClientOrPeerSocket {
         let secured = Rc::new(secured);
         let sender = secured.clone();
@@ -34,7 +34,7 @@ impl ClientOrPeerSocket {
         ClientOrPeerSocket::Secure(SelfClosingTlsSocket(secured))
     }
 
-    /// What it travels on.
+    /// The underlying TCP stream.
     pub(crate) fn tcp(&self) -> &TcpStream {
         match self {
             ClientOrPeerSocket::Plain(socket) => socket,
@@ -81,7 +81,6 @@ impl ClientOrPeerSocket {
         }
     }
 
-    /// Says that there is no more to come.
     pub(crate) fn hang_up(&self) {
         match self {
             // Ignore the error: the other side may have closed already.

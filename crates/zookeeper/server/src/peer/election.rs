@@ -1,14 +1,14 @@
 //! The election port (3888), where servers exchange their votes (`QuorumCnxManager`).
 //!
-//! Two servers share one connection, which the one with the larger id opens:
+//! Each pair of servers shares one connection, opened by the server with the higher id (`init` is the `InitialMessage`):
 //!
 //! ```text
-//!   1 has something to say to 3:   1 ── greeting ──▶ 3, closed     1 ◀── greeting ── 3 opens its own     1 ◀─── votes ───▶ 3
-//!   3 has something to say to 1:   3 ── greeting ──▶ 1             1 ◀─── votes ───▶ 3
+//!   1 sends to 3:   1 ── init ──▶ 3, closed     1 ◀── init ── 3 connects back     1 ◀─── votes ───▶ 3
+//!   3 sends to 1:   3 ── init ──▶ 1             1 ◀─── votes ───▶ 3
 //! ```
 //!
-//! For each other server the newest notification waits, and no older one. When a connection stands and nothing waits, what was said last is
-//! said again: it may have been lost with the connection before.
+//! Only the newest notification is queued for each peer. If none is queued when a connection is established, the last one is
+//! resent, because it may have been lost with the previous connection.
 
 mod connection;
 mod dial;
@@ -41,23 +41,23 @@ use tracing::debug;
 use zab::Notification;
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 
-/// So many servers that nobody has configured may have a say at a time.
+/// Maximum number of concurrent peers that are not in the configuration.
 const STRANGERS_MAX: usize = 32;
-/// Who closes a connection sooner than this is not called again at once, but soon.
+/// A connection that closes before this age is redialed with backoff instead of immediately.
 const STOOD_FOR_A_WHILE: Duration = Duration::from_millis(100);
-/// A server that is just starting is found soon if it is called again after this, then after twice as long …
+/// Initial redial delay, doubled on each attempt. It is short so that a starting peer is found quickly.
 const CALL_AGAIN: Duration = Duration::from_millis(25);
-/// … and so on, so often.
+/// Maximum number of redials per notification.
 const CALLS: u32 = 8;
-/// So many connections may be without a greeting at a time.
+/// Maximum number of connections that have not sent their initial message.
 const UNGREETED_MAX: usize = 64;
 
-/// The election port, and the connections to all others.
+/// The election port and its peer connections.
 pub(crate) struct ElectionTransport {
     me: i64,
-    /// Where this server is found, as its greeting says.
+    /// The address advertised in this server's initial message.
     address: Option<HostPort>,
-    /// The configuration as text, which goes with each notification.
+    /// The encoded membership, sent with each notification.
     configuration: RefCell<Bytes>,
     connect_timeout: Duration,
     greeting_timeout: Duration,
@@ -66,29 +66,27 @@ pub(crate) struct ElectionTransport {
     inbox: Inbox,
     panic_watch: PanicWatch,
     peers: RefCell<SmallMap<i64, Peer>>,
-    /// From where each server was called last: at the old place of one that is gone there may be this server itself.
+    /// The local address of the last connection to each peer. Detects self-connections, because this server may have taken over a
+    /// former peer's address.
     called_from: RefCell<SmallMap<i64, SocketAddr>>,
 }
 
-/// Another server.
 #[derive(Default)]
 struct Peer {
-    /// Where it is found. Empty if nobody has configured it and it has not said so.
+    /// Empty if the peer is not configured and has not advertised an address.
     places: Vec<HostPort>,
-    /// Where it called from last, if it is to be found elsewhere: it may have moved, and its new place may not be known here yet.
+    /// The peer's last source address, if it is not in `endpoints`. The peer may have moved without this server knowing yet.
     called_from: Option<HostPort>,
     configured: bool,
-    /// What is to be said next.
+    /// The next notification to send.
     waiting: Option<Bytes>,
-    /// What was said last.
     last: Option<Bytes>,
     connection: Option<Connection>,
     dialing: bool,
-    /// How often it was called in vain since there was something new to say.
+    /// Number of redials since the last new notification.
     called: u32,
-    /// It will be called again by itself.
     to_be_called: bool,
-    /// Wakes the connection when something waits.
+    /// Wakes the connection task when a notification is pending.
     wake: Rc<Notify>,
 }
 
@@ -102,7 +100,7 @@ impl ElectionTransport {
     pub(crate) fn new(config: &Config, lists: &ServerLists, inbox: Inbox, panic_watch: PanicWatch) -> Rc<ElectionTransport> {
         let places = |server: &Server| server.addresses.iter().map(QuorumAndElectionAddress::election).collect::<Vec<_>>();
         let others = lists.servers().filter(|&(id, _)| id != config.me());
-        // Ids are checked when they are configured: they are Java's longs.
+        // Configured ids are validated to fit a Java `long`.
         let peers =
             others.map(|(id, server)| (id.0 as i64, Peer { places: places(&server), configured: true, ..Peer::default() }));
         config.peer_logins.iter().for_each(|logins| logins.learn(lists));
@@ -121,7 +119,7 @@ impl ElectionTransport {
         })
     }
 
-    /// Applies changed server lists. They are sent with each notification, and the servers on them take part in elections.
+    /// Applies changed memberships. They are sent with each notification, and their servers take part in elections.
     pub(crate) fn learn(&self, lists: &ServerLists) {
         *self.configuration.borrow_mut() = lists.said();
         self.logins.iter().for_each(|logins| logins.learn(lists));
@@ -132,7 +130,7 @@ impl ElectionTransport {
             if peer.configured {
                 peer.places = places;
             } else {
-                // What it said as a stranger was not listened to.
+                // Drop the connection: the peer's votes on it were ignored while it was unconfigured.
                 let stranger = std::mem::replace(peer, Peer { places, configured: true, ..Peer::default() });
                 if let Some(connection) = stranger.connection {
                     connection.task.abort();
@@ -141,14 +139,14 @@ impl ElectionTransport {
         }
     }
 
-    /// Lets others connect.
+    /// Starts accepting connections.
     pub(crate) fn open(self: &Rc<ElectionTransport>, listeners: Vec<TcpListener>) {
         for listener in listeners {
             spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener)));
         }
     }
 
-    /// Tells a server whom this one votes for.
+    /// Queues a notification for a peer, replacing any pending one.
     pub(crate) fn send(self: &Rc<ElectionTransport>, to: i64, notification: &Notification) {
         let bytes = zookeeper_wire::election::encode(notification, &self.configuration.borrow());
         let mut peers = self.peers.borrow_mut();
@@ -163,7 +161,7 @@ impl ElectionTransport {
         }
     }
 
-    /// Opens a connection, unless one is on its way to be opened.
+    /// Opens a connection unless a dial is in progress.
     fn dial(self: &Rc<ElectionTransport>, to: i64) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.places.is_empty()) else { return };
@@ -179,7 +177,7 @@ impl ElectionTransport {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.dialing = false;
-        // While this server tried, the other one may have succeeded.
+        // The peer may have connected to this server in the meantime.
         if peer.connection.is_some() {
             return;
         }
@@ -193,7 +191,7 @@ impl ElectionTransport {
         }
     }
 
-    /// Calls a server again in a while, later each time, as long as there is something to say to it.
+    /// Schedules a redial with exponential backoff if a notification is pending.
     fn call_soon(self: &Rc<ElectionTransport>, sid: i64, peer: &mut Peer) {
         if peer.waiting.is_none() || peer.called >= CALLS || peer.to_be_called {
             return;
@@ -218,7 +216,8 @@ impl ElectionTransport {
         }
     }
 
-    /// The larger id was greeted, and opens a connection of its own; unless it was about to die and nobody took the call.
+    /// The peer with the higher id should now connect back. Schedules a redial in case it was exiting and never accepted the
+    /// connection.
     fn on_greeted(self: &Rc<ElectionTransport>, sid: i64) {
         if let Some(peer) = self.peers.borrow_mut().get_mut(&sid) {
             peer.dialing = false;
@@ -228,7 +227,7 @@ impl ElectionTransport {
         }
     }
 
-    /// A connection stands: it takes the place of any other.
+    /// Registers an established connection, replacing any existing one.
     fn on_connection(self: &Rc<ElectionTransport>, sid: i64, stream: ClientOrPeerSocket, unread: BytesMut) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
@@ -251,8 +250,8 @@ impl ElectionTransport {
         }
     }
 
-    /// A server with a smaller id has asked for a connection: any that this server still believes in is gone, and a new one is for this
-    /// server to open. Nobody else's word about where it is found is taken than its own address.
+    /// Handles a peer with a lower id that requests a connection: drops any existing one as stale, and dials back. `endpoint`
+    /// uses the peer's source IP; the host that it advertises is not trusted.
     fn on_called(self: &Rc<ElectionTransport>, sid: i64, place: Option<HostPort>) {
         let mut peers = self.peers.borrow_mut();
         let strangers = peers.values().filter(|peer| !peer.configured).count();
@@ -276,7 +275,7 @@ impl ElectionTransport {
         self.dial(sid);
     }
 
-    /// A server with a larger id has connected; true if it may stay.
+    /// Registers an incoming peer with a higher id. Returns false if there are too many unconfigured peers.
     fn admits(&self, sid: i64) -> bool {
         let mut peers = self.peers.borrow_mut();
         let strangers = peers.values().filter(|peer| !peer.configured).count();
@@ -287,29 +286,29 @@ impl ElectionTransport {
         true
     }
 
-    /// A number for a server that has none of its own (Java: `observerCounter`).
+    /// Allocates a negative id for a peer without one (Java: `observerCounter`).
     fn private_id(&self) -> i64 {
         let peers = self.peers.borrow();
-        (1..).map(|number: i64| -number).find(|sid| !peers.contains_key(sid)).expect("there are few strangers")
+        (1..).map(|number: i64| -number).find(|sid| !peers.contains_key(sid)).expect("unconfigured peers are bounded")
     }
 
-    /// A connection has ended. If it stood for a while its server is called again at once: a process that died is found out by that
-    /// (nobody listens any more), and need not be waited for in the election that may be going on.
+    /// Handles a closed connection. A long-lived one is redialed immediately: a refusal reveals that the peer has died, so an
+    /// ongoing election need not wait for it.
     fn on_end(self: &Rc<ElectionTransport>, sid: i64, connection: PeerConnectionId, why: &std::io::Error) {
-        debug!(sid, %why, "a connection for elections has ended");
+        debug!(sid, %why, "election connection closed");
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         let Some(ended) = peer.connection.take_if(|current| current.id == connection) else { return };
         if peer.configured {
             self.inbox.put(PeerEvent::Ended { peer: node(sid), link: LinkKind::Election, connection, how: LinkLoss::Lost });
-            // What was said last may not have arrived.
+            // The last notification may have been lost.
             peer.waiting = peer.waiting.take().or_else(|| peer.last.clone());
             if ended.since.elapsed() >= STOOD_FOR_A_WHILE {
                 peer.called = 0;
                 drop(peers);
                 self.dial(sid);
             } else {
-                // A process that is dying may still have let its kernel take this call.
+                // The kernel may have accepted this connection on behalf of an exiting process.
                 self.call_soon(sid, peer);
             }
         } else {
@@ -317,7 +316,7 @@ impl ElectionTransport {
         }
     }
 
-    /// What is to be said to `sid` next.
+    /// Takes the pending notification for `sid` and records it as the last one sent.
     fn take_waiting(&self, sid: i64) -> Option<Bytes> {
         let mut peers = self.peers.borrow_mut();
         let peer = peers.get_mut(&sid)?;

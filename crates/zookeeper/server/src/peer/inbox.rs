@@ -11,46 +11,43 @@ use zab::Message;
 use zookeeper_wire::config::Ensemble;
 use zookeeper_wire::quorum::PacketExtras;
 
-/// The most bytes of one connection's messages that wait for the member. A reader that would exceed it stops reading, and TCP tells
-/// the sender.
+/// Maximum bytes queued for the member per connection. At the limit the reader pauses, which applies TCP backpressure.
 const UNREAD_BYTES_MAX: usize = 16 << 20;
 
 /// A unique id of a connection. It is never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct PeerConnectionId(u64);
 
-/// An event from the election port or the quorum port to the member. Events of a connection that is not the latest of its link are not passed on.
+/// An event from the election or quorum transport. The member drops events from a connection that has been replaced.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
-    /// A connection stands, in place of any earlier one of that link.
+    /// A connection was established, replacing any previous one on that link.
     Connected { peer: NodeId, link: LinkKind, connection: PeerConnectionId },
-    /// It has ended.
     Ended { peer: NodeId, link: LinkKind, connection: PeerConnectionId, how: LinkLoss },
-    /// No connection could be opened.
+    /// A connection attempt failed.
     Unreachable { peer: NodeId, link: LinkKind, how: LinkLoss },
-    /// A peer sent these messages.
     Said {
         peer: NodeId,
         link: LinkKind,
         connection: PeerConnectionId,
         messages: Vec<Message>,
-        /// What some of them say beside, by their places.
+        /// Extra packet fields, keyed by index into `messages`.
         also: Vec<(usize, PacketExtras)>,
         room: InboxSpace,
     },
-    /// A snapshot is on its way here, and comes on.
+    /// An incoming snapshot is still being transferred.
     SnapshotComes { peer: NodeId, connection: PeerConnectionId },
-    /// A snapshot is here whole: its file waits to be installed.
+    /// A snapshot was fully received and is ready to be installed.
     SnapshotArrived { peer: NodeId, connection: PeerConnectionId, message: Message },
-    /// A snapshot has left, or has not.
+    /// An outgoing snapshot transfer has completed or failed.
     SnapshotSent { to: NodeId, connection: PeerConnectionId, delivered: bool },
-    /// This was found where a leader should be that says nothing.
+    /// The result of probing an unresponsive leader.
     Seen { peer: NodeId, sight: SilentLeaderDiagnosis },
-    /// A server that is in no configuration has voted, and wants to know this server's vote.
+    /// An unconfigured server has voted, and expects this server's vote in reply.
     Stranger { sid: i64, room: InboxSpace },
-    /// A server says by which lists of servers it goes, the present one first, and calls from there.
+    /// A peer at source address `from` reported its memberships, the current one first.
     GoesBy { peer: NodeId, lists: Vec<Ensemble>, from: Option<IpAddr>, is_quorate: bool },
-    /// What was to be written to a learner has gone, down to little: more may follow.
+    /// A learner's outbox has dropped to the low watermark, so more can be sent.
     Drained { peer: NodeId, connection: PeerConnectionId },
 }
 
@@ -60,7 +57,7 @@ pub(crate) struct InboxSpace {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-/// The queue for the ports' events. Clones share the same queue.
+/// The queue of transport events. Clones share the same queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Inbox {
     events: mpsc::UnboundedSender<PeerEvent>,
@@ -72,18 +69,17 @@ impl Inbox {
         Inbox { events, connections: Rc::default() }
     }
 
-    /// Names a new connection.
     pub(crate) fn connection(&self) -> PeerConnectionId {
         self.connections.set(self.connections.get() + 1);
         PeerConnectionId(self.connections.get())
     }
 
-    /// The connection that was named last.
+    /// The most recently allocated connection id.
     pub(crate) fn newest(&self) -> PeerConnectionId {
         PeerConnectionId(self.connections.get())
     }
 
-    /// Hands an event over. Whether the member still runs is nothing that a connection could act on.
+    /// Queues an event. Ignores a stopped member, because a connection cannot act on that.
     pub(crate) fn put(&self, event: PeerEvent) {
         let _ = self.events.send(event);
     }
@@ -98,9 +94,9 @@ impl UnreadLimit {
         UnreadLimit(Arc::new(Semaphore::new(UNREAD_BYTES_MAX)))
     }
 
-    /// Waits until `bytes` more may be unread.
+    /// Waits for `bytes` of inbox capacity.
     pub(crate) async fn room(&self, bytes: usize) -> InboxSpace {
-        let bytes = u32::try_from(bytes.min(UNREAD_BYTES_MAX)).expect("the bound fits");
+        let bytes = u32::try_from(bytes.min(UNREAD_BYTES_MAX)).expect("limit fits in u32");
         InboxSpace { _permit: self.0.clone().acquire_many_owned(bytes).await.ok() }
     }
 }

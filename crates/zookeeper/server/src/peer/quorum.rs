@@ -1,13 +1,13 @@
-//! The quorum port (2888): a leader and its learners (`Leader`, `LearnerHandler`, `Learner`).
+//! The quorum port (2888), which connects a leader and its learners (`Leader`, `LearnerHandler`, `Learner`).
 //!
-//! The port is always open (DESIGN 15): a learner may know who leads a moment before the leader does. What comes in belongs to a learner once its first
-//! packet has said who it is. To every other server there is one link at most, in whichever direction.
+//! The port is always open (DESIGN 15), because a learner may know the election result before the leader does. The first packet
+//! of an incoming connection identifies the learner. There is at most one link per peer, in either direction.
 //!
 //! ```text
-//!   turn ── send ──▶ outbox of the link ── flush: one write a turn ──▶ socket
-//!                    (bounded in bytes; a snapshot is streamed in its place)
-//!   inbox ◀── packets of one read together ◀── socket
-//!             (a snapshot goes to a file in its place)
+//!   protocol loop ── send ──▶ outbox ── flush: one write per iteration ──▶ socket
+//!                             (bounded in bytes; snapshots are streamed in order)
+//!   inbox ◀── one batch of packets per read ◀── socket
+//!             (snapshots are written to a file)
 //! ```
 
 mod dial;
@@ -50,48 +50,44 @@ use zab::{Message, Packet, ReconfigInfo};
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server, list_of};
 use zookeeper_wire::quorum::SenderInfo;
 
-/// So many connections may be without a first packet at a time.
+/// Maximum number of connections that have not sent their first packet.
 const UNKNOWN_MAX: usize = 64;
-/// So many learners may there be that are not on this server's list of servers (yet).
+/// Maximum number of learners that are not (yet) in this server's membership.
 const UNLISTED_MAX: usize = 32;
-/// How long a connection to a silent leader may take.
+/// Connect timeout for probing an unresponsive leader.
 const LOOK: Duration = Duration::from_secs(1);
-/// So long may a learner take to say who it is.
+/// Timeout for a learner to identify itself.
 const FIRST_PACKET: Duration = Duration::from_secs(10);
 
-/// The quorum port, and the links to all others.
+/// The quorum port and its peer links.
 pub(crate) struct QuorumTransport {
     me: NodeId,
     speaker: SenderInfo,
     places: RefCell<SmallMap<NodeId, Vec<HostPort>>>,
-    /// Where servers say that they are found, as far as the lists here say otherwise.
+    /// Addresses reported by peers that differ from the local membership.
     moved: RefCell<SmallMap<NodeId, HostPort>>,
     observer_port: Option<ObserverPort>,
     connect_timeout: Duration,
     tls: Option<PeerTls>,
     logins: Option<Arc<PeerLogins>>,
-    /// The longest buffer that a packet may carry, but for a leader's transactions.
+    /// Maximum buffer length in a packet. Transactions from the leader are exempt.
     length_max: usize,
-    /// Transactions may change the list of servers.
     is_changed_by_log: bool,
     begin: BeginSnapshot,
     inbox: Inbox,
     panic_watch: PanicWatch,
     links: RefCell<SmallMap<NodeId, LinkTaskHandle>>,
     dialing: RefCell<SmallMap<NodeId, AbortHandle>>,
-    /// What was encoded in this turn, for the next learner that it goes to.
+    /// Packets encoded in this iteration, cached for the other learners.
     encoded: RefCell<SmallMap<(bool, Position), Bytes>>,
 }
 
-/// The figures of one link.
+/// Traffic statistics of one link.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LinkReceivedAndUnsent {
     pub(crate) peer: NodeId,
-    /// Where the peer is found.
     pub(crate) address: Option<SocketAddr>,
-    /// So many bytes were read from it.
     pub(crate) heard: u64,
-    /// So many bytes wait until it takes them.
     pub(crate) unread: usize,
 }
 
@@ -99,9 +95,9 @@ pub(crate) struct LinkReceivedAndUnsent {
 struct LinkTaskHandle {
     link: Rc<QuorumConnection>,
     task: AbortHandle,
-    /// This server opened it: the other one is its leader.
+    /// Whether this server opened the link, which means that the peer is its leader.
     outgoing: bool,
-    /// Something was given to it in this turn.
+    /// Whether data was queued in this iteration.
     dirty: bool,
 }
 
@@ -134,7 +130,7 @@ impl QuorumTransport {
         })
     }
 
-    /// Lets learners connect.
+    /// Starts accepting learners.
     pub(crate) fn open(self: &Rc<QuorumTransport>, listeners: Vec<TcpListener>) {
         for listener in listeners {
             spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener, PortKind::Quorum)));
@@ -146,7 +142,7 @@ impl QuorumTransport {
         self.dial(peer, None);
     }
 
-    /// Opens a link to a server, at its quorum port unless another is named.
+    /// Opens a link to a peer on `port`, which defaults to its quorum port.
     fn dial(self: &Rc<QuorumTransport>, peer: NodeId, port: Option<u16>) {
         self.close(peer);
         let known = self.places.borrow();
@@ -157,7 +153,7 @@ impl QuorumTransport {
         self.dialing.borrow_mut().insert(peer, task);
     }
 
-    /// Looks at a leader that says nothing. Nothing is decided by it.
+    /// Probes an unresponsive leader. The result is used only for diagnostics.
     pub(crate) fn look(self: &Rc<QuorumTransport>, peer: NodeId) {
         let Some(places) = self.places.borrow().get(&peer).cloned() else { return };
         let quorum = self.clone();
@@ -171,12 +167,12 @@ impl QuorumTransport {
         }));
     }
 
-    /// Applies changed server lists. Any server on them may become the leader.
+    /// Applies changed memberships. Any of their servers may become the leader.
     pub(crate) fn learn(&self, lists: &ServerLists) {
         *self.places.borrow_mut() = places(lists, self.me);
     }
 
-    /// A server calls from `from`, and names this port for its learners. That is tried once it is not found where the lists say.
+    /// Records a peer's source IP and advertised quorum port as a fallback for its configured addresses.
     pub(crate) fn learn_place(&self, peer: NodeId, from: IpAddr, server: &Server) {
         let Some(place) = server.addresses.first().map(QuorumAndElectionAddress::quorum) else { return };
         if self.places.borrow().get(&peer).is_some_and(|places| place.is_wildcard() || !places.contains(&place)) {
@@ -196,7 +192,7 @@ impl QuorumTransport {
         }
     }
 
-    /// Says something to a peer, at the end of this turn. Without a link nothing is said.
+    /// Queues a packet until the next flush. Drops it if there is no link.
     pub(crate) fn send(&self, to: NodeId, packet: &Packet) {
         let mut links = self.links.borrow_mut();
         let Some(standing) = links.get_mut(&to) else { return };
@@ -210,13 +206,13 @@ impl QuorumTransport {
         }
     }
 
-    /// The same, for what says more than the protocol's own packets: see [`ReconfigInfo`].
+    /// Like `send`, for a packet that also carries [`ReconfigInfo`].
     pub(crate) fn send_with(&self, to: NodeId, packet: &Packet, beside: &ReconfigInfo) {
         let bytes = match beside {
             ReconfigInfo { successor: Some(successor), .. } => self.speaker.encode_change(packet, *successor),
             ReconfigInfo { membership: Some(membership), .. } => match list_of(membership) {
                 Ok(list) => SenderInfo { sid: self.speaker.sid, configuration: list.to_string().into() }.encode(packet),
-                Err(_) => unreachable!("a list that was read before"),
+                Err(_) => unreachable!("membership was already parsed"),
             },
             _ => return self.send(to, packet),
         };
@@ -226,7 +222,7 @@ impl QuorumTransport {
         }
     }
 
-    /// A snapshot takes its place among what is said to a peer. False if there is no link.
+    /// Queues a snapshot in order with the other packets. Drops it if there is no link.
     pub(crate) fn send_snapshot(&self, to: NodeId, packet: &Packet, leaving: OutgoingSnapshot) {
         let mut links = self.links.borrow_mut();
         let Some(standing) = links.get_mut(&to) else { return };
@@ -235,7 +231,7 @@ impl QuorumTransport {
         standing.link.push_snapshot(leaving);
     }
 
-    /// Writes what was said in this turn.
+    /// Writes the packets queued in this iteration.
     pub(crate) fn flush(&self) {
         self.encoded.borrow_mut().clear();
         let mut swamped = Vec::new();
@@ -248,7 +244,7 @@ impl QuorumTransport {
             }
         }
         for (peer, connection) in swamped {
-            info!(%peer, "does not read what it is told: its link is closed");
+            info!(%peer, "closing quorum link: the peer is not reading and its send queue is full");
             self.close(peer);
             self.inbox.put(PeerEvent::Ended { peer, link: LinkKind::Quorum, connection, how: LinkLoss::Lost });
         }
@@ -259,7 +255,7 @@ impl QuorumTransport {
         self.links.borrow().get(&peer).is_none_or(|standing| standing.link.is_drained())
     }
 
-    /// Replaces `all` with the figures of each link.
+    /// Replaces `all` with the statistics of each link.
     pub(crate) fn traffic(&self, all: &mut Vec<LinkReceivedAndUnsent>) {
         all.clear();
         all.extend(self.links.borrow().iter().map(|(&peer, LinkTaskHandle { link, .. })| LinkReceivedAndUnsent {
@@ -270,12 +266,11 @@ impl QuorumTransport {
         }));
     }
 
-    /// The connection that was opened last, to whomever.
+    /// The most recent connection to any peer.
     pub(crate) fn newest(&self) -> PeerConnectionId {
         self.inbox.newest()
     }
 
-    /// Whether a link to a peer is being opened.
     pub(crate) fn is_dialing(&self, peer: NodeId) -> bool {
         self.dialing.borrow().contains_key(&peer)
     }
@@ -302,24 +297,24 @@ impl QuorumTransport {
         let is_listed = |peer: &NodeId| self.places.borrow().contains_key(peer);
         let unlisted = self.links.borrow().keys().filter(|peer| !is_listed(peer)).count();
         if peer == self.me {
-            warn!(%peer, "another server has this server's id, and would be its learner");
+            warn!(%peer, "rejected learner: it uses this server's id");
         } else if !is_listed(&peer) && unlisted >= UNLISTED_MAX && !self.links.borrow().contains_key(&peer) {
-            warn!(%peer, "would be a learner, and is on no list; there are {UNLISTED_MAX} such already");
+            warn!(%peer, "rejected learner: it is not in the membership, and {UNLISTED_MAX} such learners are already connected");
         } else if let Some(established) = self.is_elsewhere(peer, &stream) {
             warn!(
                 %peer, %established, newcomer = stream.peer_addr().ok().map(tracing::field::display),
-                "two processes say that they are this server: the one that is connected stays. Is one of them a copy?"
+                "two processes claim the same server id; keeping the existing connection. Check for a cloned server"
             );
         } else if follows {
-            // Neither can be the other's leader. This one's mind is made up.
-            debug!(%peer, "would be a learner of this server, which would be its learner");
+            // Two servers cannot follow each other. Keep this server's choice of leader.
+            debug!(%peer, "rejected learner: this server is trying to follow it");
         } else {
             self.stand(peer, stream, false, unread, Some(first));
         }
     }
 
-    /// Where a learner is connected from, if that is another machine than the one that calls under its id now. A link whose server has gone
-    /// does not stand for long; and what a copy acknowledges would be taken for the word of the one that it was copied from.
+    /// Returns the address of the learner's existing link if `incoming` claims its id from another host. The existing link wins:
+    /// a dead server's link times out soon, whereas a clone's acknowledgements would be attributed to the original.
     fn is_elsewhere(&self, peer: NodeId, newcomer: &SocketWithCutSwitch) -> Option<SocketAddr> {
         let established = self.links.borrow().get(&peer).filter(|standing| !standing.outgoing)?.link.address()?;
         let from = newcomer.peer_addr().ok()?;
@@ -354,7 +349,7 @@ impl QuorumTransport {
     }
 }
 
-/// Where all others serve their learners, as the lists say.
+/// The quorum addresses of all peers.
 fn places(lists: &ServerLists, me: NodeId) -> SmallMap<NodeId, Vec<HostPort>> {
     let others = lists.servers().filter(|&(id, _)| id != me);
     others.map(|(id, server)| (id, server.addresses.iter().map(QuorumAndElectionAddress::quorum).collect())).collect()

@@ -1,4 +1,4 @@
-//! Servers that log in to each other with Kerberos. Every token but the last goes as "in progress"; "success" comes with none.
+//! Kerberos authentication between servers. Tokens are sent with `IN_PROGRESS`; the final `SUCCESS` packet is empty.
 
 use super::{IN_PROGRESS, SUCCESS, hear, hear_exactly, say};
 use crate::blocking_pool::BlockingPool;
@@ -13,56 +13,56 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tracing::warn;
 
-/// So many tokens of other servers are judged at a time.
+/// Maximum number of peer tokens verified concurrently.
 const THREADS: usize = 2;
-/// A KDC that takes longer is named in the log.
+/// KDC latency above which a warning is logged.
 const KDC_SLOW: Duration = Duration::from_secs(1);
 
-/// How this server logs in to others.
+/// Authenticates this server to its peers.
 #[derive(Debug)]
 pub struct PeerInitiator {
     initiator: Arc<Initiator>,
     /// `quorum.auth.kerberos.servicePrincipal`.
     service: String,
-    /// One thread: while the KDC is silent, logins wait in line, and give up there.
+    /// A single thread: if the KDC hangs, further attempts queue up and time out.
     pool: BlockingPool,
 }
 
-/// How others log in to this server.
+/// Authenticates peers that connect to this server.
 #[derive(Debug)]
 pub struct PeerAcceptor {
     acceptor: Acceptor,
-    /// The hosts in the lists of servers, in small letters.
+    /// The hosts of the known memberships, in lowercase.
     hosts: Mutex<SmallSet<String>>,
     pool: BlockingPool,
 }
 
 impl PeerInitiator {
-    /// Asks for tickets for `service`, in which `_HOST` stands for the host that is called.
+    /// Requests tickets for `service`, in which `_HOST` expands to the peer's host name.
     pub fn new(initiator: Initiator, service: String) -> PeerInitiator {
         PeerInitiator { initiator: Arc::new(initiator), service, pool: BlockingPool::new(1) }
     }
 
-    /// Who this server is, unless a ticket cache decides that.
+    /// This server's principal, or `None` if the ticket cache determines it.
     pub fn principal(&self) -> Option<&str> {
         self.initiator.principal()
     }
 
-    /// For whom a ticket is shown at `host`.
+    /// The service principal of the peer at `host`.
     pub fn service_at(&self, host: &str) -> String {
         service_at(&self.service, host)
     }
 
     pub(super) async fn log_in(&self, socket: &ClientOrPeerSocket, host: &str) -> Result<()> {
-        let cannot = |why: String| denied(format!("this server cannot log in to it: {why}"));
+        let cannot = |why: String| denied(format!("failed to authenticate to the peer: {why}"));
         let (initiator, service) = (self.initiator.clone(), self.service_at(host));
-        let refused = format!("it refuses this server's ticket for {service}; its log says why");
+        let refused = format!("the ticket for {service} was rejected; see the peer's log");
         let mut call = pin!(self.pool.run(move || initiator.call(&service)));
         let begun = match timeout(KDC_SLOW, &mut call).await {
             Ok(begun) => begun?,
             Err(_) => {
-                // Log the cause here: the code that gives up on this login reports only a timeout.
-                warn!("this server waits for the KDC, for a ticket for {}", self.service_at(host));
+                // Log the cause here, because the caller reports only a timeout.
+                warn!("still waiting for the KDC to issue a ticket for {}", self.service_at(host));
                 call.await?
             }
         };
@@ -73,7 +73,7 @@ impl PeerInitiator {
             let heard = hear_exactly(socket).await?;
             (calling, token) = match (heard.status, calling) {
                 (IN_PROGRESS, Some(calling)) => calling.step(&heard.token).map_err(|fault| cannot(fault.to_string()))?,
-                // Not before it has shown who it is itself.
+                // Accept success only after the peer has authenticated itself.
                 (SUCCESS, None) => return Ok(()),
                 _ => return Err(cannot(refused)),
             };
@@ -82,12 +82,12 @@ impl PeerInitiator {
 }
 
 impl PeerAcceptor {
-    /// Nobody is let in before the lists of servers are known.
+    /// Rejects all peers until the membership is known.
     pub fn new(acceptor: Acceptor) -> PeerAcceptor {
         PeerAcceptor { acceptor, hosts: Mutex::default(), pool: BlockingPool::new(THREADS) }
     }
 
-    /// For whom others have to show tickets.
+    /// The service principal for which peers must present tickets.
     pub fn principal(&self) -> &str {
         self.acceptor.0.principal()
     }
@@ -96,7 +96,7 @@ impl PeerAcceptor {
         *self.hosts.lock().unwrap_or_else(PoisonError::into_inner) = hosts.map(str::to_lowercase).collect();
     }
 
-    /// Goes on with a login whose first token is here.
+    /// Completes the handshake that starts with `token`.
     pub(super) async fn judge(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut, mut token: Vec<u8>) -> Result<()> {
         let mut begun = None;
         loop {
@@ -123,18 +123,18 @@ fn service_at(service: &str, host: &str) -> String {
     }
 }
 
-/// Everybody in the realm gets a ticket for a server. Only a principal of a server's host is let in with it (Java:
+/// Any principal in the realm can obtain a service ticket, so accept only those of a member's host (Java:
 /// `SaslQuorumServerCallbackHandler.handleAuthorizeCallback`).
 fn is_server(proven: &Authenticated, hosts: &SmallSet<String>) -> std::result::Result<(), String> {
     let Authenticated { principal, claims_another } = proven;
     if *claims_another {
-        return Err(format!("{principal} asks to act as somebody else"));
+        return Err(format!("{principal} requested a different authorization identity"));
     }
     if Principal::parse(principal).and_then(|principal| principal.host).is_some_and(|host| hosts.contains(&host.to_lowercase())) {
         return Ok(());
     }
     let hosts = hosts.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-    Err(format!("it is {principal}, and should be NAME/HOST@REALM with a host of the server.N lines: {hosts}"))
+    Err(format!("principal {principal} is not authorized: expected NAME/HOST@REALM with a host from the server.N lines: {hosts}"))
 }
 
 fn denied(why: impl ToString) -> Error {

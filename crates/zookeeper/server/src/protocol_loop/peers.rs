@@ -1,4 +1,4 @@
-//! Events from other servers. Only the latest connection of each link is believed.
+//! Handles peer events. Events from any but the current connection of a link are ignored.
 
 use super::ProtocolLoop;
 use crate::disk::SnapshotAndFetchCommand;
@@ -25,7 +25,7 @@ impl ProtocolLoop {
                     self.forget(peer, link, how);
                 }
             }
-            // By now another attempt may be on its way.
+            // A newer attempt is already in progress.
             PeerEvent::Unreachable { peer, link: LinkKind::Quorum, .. } if self.quorum.is_dialing(peer) => {}
             PeerEvent::Unreachable { peer, link, how } => {
                 self.status.links.is_gone(peer, link, how);
@@ -35,12 +35,12 @@ impl ProtocolLoop {
                 drop(room);
                 if link == LinkKind::Election && self.unheard.remove(&peer) {
                     let event = Event::PeerReachable { peer: peer.0.to_string() };
-                    self.journal.record(event, format!("hears {peer} at its election port"));
+                    self.journal.record(event, format!("received an election notification from {peer}"));
                 }
                 let mut also = also.into_iter().peekable();
                 for (place, mut message) in messages.into_iter().enumerate() {
                     let also = also.next_if(|&(at, _)| at == place).map(|(_, also)| also);
-                    // What it has said may have been its last word.
+                    // Recheck for each message: an earlier one may have closed the connection.
                     if self.believes(peer, link, connection) && !self.on_transfer_request(peer, &message) {
                         self.hear_beside(peer, &mut message, also);
                         self.handle(Input::Receive { from: peer, message });
@@ -48,7 +48,8 @@ impl ProtocolLoop {
                 }
             }
             PeerEvent::SnapshotComes { peer, connection } => {
-                // It may take longer than silence may last. A PING, which nobody answers at that stage, says that its leader lives.
+                // The transfer may outlast the leader timeout. A synthetic PING, which gets no reply in this phase, signals that
+                // the leader is alive.
                 if self.believes(peer, LinkKind::Quorum, connection) {
                     let alive = Packet::Ping { last: Position::ZERO, touched: Vec::new() };
                     self.handle(Input::Receive { from: peer, message: Message::Packet(alive) });
@@ -78,7 +79,7 @@ impl ProtocolLoop {
                 }
             }
             PeerEvent::Seen { peer, sight } => {
-                let text = format!("looked for {peer}: {sight}");
+                let text = format!("probed {peer}: {sight}");
                 info!("{text}");
                 self.journal.record_throttled(Event::PeerProbed { peer: peer.0.to_string(), result: sight.into() }, &text);
             }
@@ -93,7 +94,7 @@ impl ProtocolLoop {
         }
     }
 
-    /// Whether a link was closed before this server heard of it.
+    /// Whether the connection was closed before its `Connected` event was handled.
     fn is_void(&self, peer: NodeId, connection: PeerConnectionId) -> bool {
         self.closed_through.get(&peer).is_some_and(|&void| connection <= void)
     }
@@ -102,7 +103,7 @@ impl ProtocolLoop {
         self.connections.get(&(peer, link)) == Some(&connection)
     }
 
-    /// A connection is believed in no more.
+    /// Removes a link's current connection and notifies the protocol.
     pub(super) fn forget(&mut self, peer: NodeId, link: LinkKind, how: LinkLoss) {
         if self.connections.remove(&(peer, link)).is_some() {
             self.status.links.is_gone(peer, link, how);
@@ -111,7 +112,7 @@ impl ProtocolLoop {
             }
             let fetch = if link == LinkKind::Quorum { self.fetches.remove(&peer) } else { None };
             self.handle(Input::Disconnected { peer, link, how });
-            // What was not read yet is answered all the same: until then nothing more is asked for this peer, come back or not.
+            // Complete the deferred fetch, or the protocol would never issue another for this peer, even after it reconnects.
             if let Some(consensus::Fetch { reader, .. }) = fetch {
                 self.handle(Input::Fetched { reader, entries: Vec::new() });
             }

@@ -1,16 +1,16 @@
-//! Replaces an ensemble's history with an operator's snapshot (DESIGN 27).
+//! Replaces an ensemble's history with an uploaded snapshot (DESIGN 27).
 //!
 //! ```text
-//!   follower ── wants to lead ──▶ leader, which steps down and votes for it
-//!   leader of epoch e             gives the tree a zxid R of e, beyond all that it has proposed, and writes snapshot.R
-//!                                 serves no more, sets its data aside, puts the snapshot into force
-//!                                 begins anew, as after a start: it has the latest zxid, and is elected
-//!   all others                    end before R, where its log begins: they get the snapshot (SNAP)
+//!   follower ── requests leadership ──▶ leader, which steps down and votes for it
+//!   leader of epoch e     assigns the tree a zxid R in e, above all its proposals, and writes snapshot.R
+//!                         stops serving, sets its data aside, installs the snapshot
+//!                         restarts the protocol: it has the highest zxid and is elected
+//!   other servers         their logs end before R, where the leader's begins, so they receive the snapshot (SNAP)
 //! ```
 //!
-//! To Zab this is a proposal like any other. Only the leader of e gives out zxids of e, so R stands for nothing else anywhere. It is
-//! committed once a quorum has it, and nobody serves it before. If the others elect a leader without it, that leader asks this server to
-//! truncate it. This server cannot, and gets that leader's snapshot.
+//! To Zab this is an ordinary proposal. Only the leader of e assigns zxids in e, so R is unique. It is committed once a quorum
+//! has it, and is not served before that. If the others elect a leader without R, that leader requests a truncation. This server
+//! cannot truncate a snapshot, so it receives that leader's snapshot instead.
 
 use super::ProtocolLoop;
 use crate::assemble;
@@ -29,8 +29,9 @@ use zookeeper_storage::Recovered;
 use zookeeper_wire::config::Ensemble;
 
 impl ProtocolLoop {
-    /// Tells the leader that this server wants its place: as a follower that names itself, which no other notification does. The vote beats all
-    /// that come of this epoch. That is safe whatever this server has: a quorum's logs are compared with its own before it leads (DESIGN 14).
+    /// Requests leadership with a FOLLOWING notification that votes for its sender, which occurs nowhere else. The vote beats all
+    /// others from this epoch. This is safe whatever the local log contains, because it is compared with a quorum's logs before
+    /// this server leads (DESIGN 14).
     pub(super) fn ask_to_lead(&self) {
         let protocol = self.protocol.consensus();
         let Some(leader) = protocol.leader().filter(|&leader| leader != protocol.id()) else { return };
@@ -39,7 +40,8 @@ impl ProtocolLoop {
         self.election.send(leader.0 as i64, &Notification { state: State::Following, vote, round: protocol.round() });
     }
 
-    /// True if a message says that. It is granted by the leader of the epoch that it names, unless that one is busy with a restore itself.
+    /// Returns whether `message` is a leadership request. The leader of the vote's epoch grants it, unless it is running a
+    /// restore itself.
     pub(super) fn on_transfer_request(&mut self, peer: NodeId, message: &Message) -> bool {
         let &Message::Notification(Notification { state: State::Following, vote, .. }) = message else { return false };
         if vote.leader != peer.0 as i64 {
@@ -48,7 +50,7 @@ impl ProtocolLoop {
         let leads = self.protocol.consensus().established().is_some_and(|epoch| epoch as i64 == vote.epoch);
         if leads && !self.status.is_restoring.load(Ordering::Relaxed) {
             let event = Event::YieldedForRestore { peer: peer.0.to_string() };
-            self.journal.record(event, format!("makes way for {peer}, which is to restore a snapshot"));
+            self.journal.record(event, format!("is transferring leadership to {peer} for a snapshot restore"));
             self.handle(Input::TransferLeadership { to: Some(peer) });
             let notification = Notification { state: State::Looking, vote, round: self.protocol.consensus().round() };
             self.handle(Input::Receive { from: peer, message: Message::Notification(notification) });
@@ -56,7 +58,7 @@ impl ProtocolLoop {
         true
     }
 
-    /// Ends the replica, if all is still as it was when the snapshot got its zxid.
+    /// Stops the replica, unless the snapshot's zxid or membership is outdated.
     pub(super) fn begin_restore(&mut self, restore: PreparedRestore, list_version: i64) {
         match self.fits(&restore, list_version) {
             Ok(()) => {
@@ -71,13 +73,13 @@ impl ProtocolLoop {
         self.status.may_restore(self.config.me())?;
         let protocol = self.protocol.consensus();
         let owns_zxid = protocol.established() == Some(*led) && protocol.last() < snapshot.sealed.position();
-        // A reconfig may have been committed since the replica compared the snapshot's list with its own.
+        // A reconfig may have been committed since the replica checked the snapshot's membership.
         let has_list = self.config.reconfig.is_none() || self.status.servers().version as i64 <= list_version;
         if self.protocol.state().serving && owns_zxid && has_list { Ok(()) } else { Err(PreparedRestore::outdated()) }
     }
 
-    /// Comes between two turns. Until it is done the followers hear nothing, and wait: if they were let go before, they would elect one of
-    /// themselves.
+    /// Installs the snapshot between two iterations. The followers stay connected and wait: if disconnected earlier, they would
+    /// elect another leader.
     pub(super) async fn finish_restore(
         &mut self,
         restore: PreparedRestore,
@@ -85,12 +87,12 @@ impl ProtocolLoop {
     ) -> Result<(), FatalError> {
         let PreparedRestore { snapshot, beyond, tell, .. } = restore;
         let (accepted, current) = (self.protocol.consensus().accepted_epoch(), self.protocol.consensus().current_epoch());
-        // This is durable before the snapshot is. A server that gets the snapshot has accepted an even later epoch, so every leader of this
-        // tree has too.
+        // Persist the epoch before the snapshot. A server that receives the snapshot has accepted an even later epoch, and so has
+        // every future leader of this tree.
         let promise = Promise { epoch: accepted.max(beyond), current, ..Promise::default() };
         self.tell_log(LogCommand::Persist(vec![Persist { ticket: Ticket(0), promise: Some(promise), append: None }]));
         self.tell_data(SnapshotAndFetchCommand::Replace(snapshot));
-        // It goes through both threads, so whatever they had to say to the old replica comes before.
+        // The snapshot passes through both disk threads, so all their events for the old replica arrive first.
         let (position, tree) = loop {
             match disk.recv().await.ok_or(FatalError::Panicked)? {
                 DiskEvent::Installed { position, tree } => break (position, tree),
@@ -98,7 +100,7 @@ impl ProtocolLoop {
                 _ => {}
             }
         };
-        let text = format!("put an operator's snapshot in the place of its data, as zxid 0x{:x}", position.zxid());
+        let text = format!("restored an uploaded snapshot as zxid 0x{:x}, replacing its data", position.zxid());
         warn!("{text}");
         self.journal.record(Event::SnapshotRestored { zxid: format!("{:#x}", position.zxid()) }, text);
         let replica = Box::new(self.restart(promise, position, *tree));
@@ -108,11 +110,11 @@ impl ProtocolLoop {
         Ok(())
     }
 
-    /// Goes on with the protocol that a start would make of the folder now, and returns its replica.
+    /// Rebuilds the protocol as a restart on the current data directory would, and returns the new replica.
     fn restart(&mut self, promise: Promise, at: Position, tree: Tree) -> Replica {
         let recovered =
             Recovered { promise, last: at, snapshot: at, base: at, before: at, tail: Vec::new(), trusted: true, goes_on: false };
-        // The log may have changed the list since the start.
+        // A reconfig may have changed the membership since startup.
         let mut config = Config { ensemble: Ensemble::clone(&self.status.servers()), ..self.config.clone() };
         if let Some(reconfig) = &mut config.reconfig {
             reconfig.pending = None;
@@ -127,7 +129,7 @@ impl ProtocolLoop {
                 self.connections.remove(&(peer, link));
                 self.status.links.is_gone(peer, link, LinkLoss::Lost);
             } else {
-                // Over a connection that stands they are said once.
+                // Replay the peer's memberships, which are reported only once per connection.
                 let lists: Vec<_> = self.status.peer_infos.lists_of(peer).iter().map(Ensemble::configuration).collect();
                 self.protocol.consensus_mut().hear_lists(peer, &lists);
             }

@@ -1,4 +1,4 @@
-//! Server lists within a turn: learning which lists peers use, and keeping those that count.
+//! Tracks the memberships that peers report, and persists the active ones.
 
 use super::ProtocolLoop;
 use crate::error::FatalError;
@@ -13,10 +13,10 @@ use zookeeper_wire::config::{Ensemble, list_of, membership};
 use zookeeper_wire::quorum::PacketExtras;
 
 impl ProtocolLoop {
-    /// What goes with a message says which servers there are, or who leads next.
+    /// Passes the membership or designated leader attached to a message to the protocol.
     pub(super) fn hear_beside(&mut self, peer: NodeId, message: &mut Message, also: Option<PacketExtras>) {
         if self.config.reconfig.is_none() {
-            // Without reconfigEnabled a change of the servers is ignored, whichever packet announces it.
+            // Without reconfigEnabled, a membership change is ignored regardless of the packet that announces it.
             if let (Message::Packet(Packet::Inform { entry }), Some(PacketExtras::Successor(_))) = (&*message, also) {
                 *message = Message::Packet(Packet::Activate { position: entry.position });
             }
@@ -49,7 +49,8 @@ impl ProtocolLoop {
         info
     }
 
-    /// Keeps the lists of servers that count, before anything is done that follows from them. If they have changed: what the replica is to be told.
+    /// Persists changed memberships before any effect that depends on them runs. Returns the notification for the replica, if
+    /// any.
     pub(super) fn keep_memberships(&mut self) -> Result<Option<MessageFromProtocol>, FatalError> {
         let protocol = self.protocol.consensus();
         if protocol.memberships().map(|membership| membership.version).eq(self.stored_versions.iter().copied()) {
@@ -63,14 +64,14 @@ impl ProtocolLoop {
         if let Some(files) = &mut self.files {
             files.keep(&present, pending.last()).map_err(|error| {
                 FatalError::Setting(format!(
-                    "reconfigEnabled=true, and the list of servers cannot be written beside zoo.cfg: {error}"
+                    "failed to write the dynamic configuration next to zoo.cfg (reconfigEnabled=true): {error}"
                 ))
             })?;
         }
         self.membership_text = present.to_string().into();
         let (config, mut has_moved) = (&self.config, false);
         if let (Some(new), Some(old)) = (present.servers.get(&config.me()), config.own_server()) {
-            // The client's port may be named in zoo.cfg as well.
+            // The client port may also be set in zoo.cfg.
             let port = config.client_address.map(|address| address.port());
             has_moved = new.for_listening(old).addresses != old.addresses
                 || new.client.as_ref().is_some_and(|new| Some(new.port) != port);
@@ -83,7 +84,7 @@ impl ProtocolLoop {
         Ok(Some(MessageFromProtocol::ListChanged { moved_by }))
     }
 
-    /// Whose word counts depends on the lists that the others go by, and where they are found may have changed.
+    /// Handles a peer's reported memberships, which affect vote counting and may contain new addresses.
     pub(super) fn hear_lists(&mut self, peer: NodeId, lists: &[Ensemble], from: Option<IpAddr>) {
         let Some(list) = lists.first() else { return };
         if let (Some(server), Some(from)) = (list.servers.get(&peer), from) {
@@ -93,18 +94,19 @@ impl ProtocolLoop {
         if self.config.reconfig.is_none() && list.version > ours {
             warn!(
                 %peer,
-                "it goes by a later list of servers, version {:x}, than this server, version {ours:x}: start this one with the later list, too",
+                "peer has a newer membership (version {:x}) than this server (version {ours:x}): restart this server with \
+                 the newer one",
                 list.version
             );
         }
-        // An unknown server has no vote here, so its lists decide nothing. Once a voter names it, it reconnects and sends them again.
+        // An unknown server has no vote, so its memberships are ignored. Once a voter lists it, it reconnects and resends them.
         if !self.connections.contains_key(&(peer, LinkKind::Election)) {
             return;
         }
         if self.config.reconfig.is_some() {
             self.peer_lists.insert(peer, lists.to_vec());
         }
-        // What a stranger goes by says nothing of where a leader may be found.
+        // Do not take leader addresses from an unlisted peer.
         let is_listed = self.lists.servers().any(|(id, _)| id == peer);
         if is_listed && (self.lists.hear(lists) | self.lists.hear_present(peer, list)) {
             self.membership_text = self.lists.resolve_wildcards(Ensemble::clone(&self.status.servers())).to_string().into();
@@ -116,7 +118,7 @@ impl ProtocolLoop {
         self.keep_lists();
     }
 
-    /// The disk and the other servers are to know which lists count.
+    /// Persists and advertises the previous memberships that still count toward quorums.
     pub(super) fn keep_lists(&mut self) {
         if self.config.reconfig.is_some() {
             return;
@@ -126,7 +128,7 @@ impl ProtocolLoop {
             return;
         }
         if let Err(error) = kept {
-            warn!(%error, "could not write down which lists of servers still count: a restart may forget one");
+            warn!(%error, "failed to persist the active memberships: one may be lost on restart");
         }
         self.election.learn(&self.lists);
         self.quorum.learn(&self.lists);

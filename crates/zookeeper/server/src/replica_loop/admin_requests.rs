@@ -1,4 +1,4 @@
-//! Operator requests for this server's data: take a snapshot, or restore another tree.
+//! Admin requests to take or restore a snapshot.
 
 use super::ReplicaLoop;
 use crate::engine::Event;
@@ -6,13 +6,13 @@ use crate::messages::{AdminRequest, MessageFromReplica, PreparedRestore};
 use tokio::sync::oneshot;
 use zookeeper_storage::PublishedSnapshot;
 
-/// Pending operator requests.
+/// Pending admin requests.
 #[derive(Default)]
 pub(super) struct AdminRequests {
     new: Vec<AdminRequest>,
-    /// For the next snapshot: one that was begun before they asked may lack what they want to keep.
+    /// Requests waiting for the next snapshot. One that started earlier may lack recent writes.
     waiting: Vec<oneshot::Sender<PublishedSnapshot>>,
-    /// For the snapshot that is being taken.
+    /// Requests waiting for the snapshot in progress.
     begun: Vec<oneshot::Sender<PublishedSnapshot>>,
 }
 
@@ -21,14 +21,14 @@ impl AdminRequests {
         self.new.extend(orders);
     }
 
-    /// The snapshot is durable. Who went away meanwhile is not missed.
+    /// Replies to the requests for a durable snapshot, ignoring disconnected callers.
     pub(super) fn done(&mut self, durable: &PublishedSnapshot) {
         for tell in self.begun.drain(..) {
             let _ = tell.send(durable.clone());
         }
     }
 
-    /// The data was replaced: the snapshots that were asked for are not taken.
+    /// Cancels the snapshot requests after the data was replaced.
     pub(super) fn lost(&mut self) {
         self.waiting.clear();
         self.begun.clear();
@@ -36,7 +36,7 @@ impl AdminRequests {
 }
 
 impl ReplicaLoop {
-    /// Runs last in a turn, after all other inputs to the replica.
+    /// Runs last in an iteration, after all other inputs to the replica.
     pub(super) fn on_admin_requests(&mut self) {
         for order in std::mem::take(&mut self.orders.new) {
             match order {
@@ -49,14 +49,14 @@ impl ReplicaLoop {
             return;
         }
         let waiting = std::mem::take(&mut self.orders.waiting);
-        // Otherwise the requests are dropped, and the operators get the error that this server is not serving.
+        // Otherwise the requests are dropped, and the callers get a "not serving" error.
         if self.core.replica.borrow().serving() {
             self.orders.begun = waiting;
             self.handle(Event::TakeSnapshot);
         }
     }
 
-    /// Passes a snapshot on to the protocol, which checks the rest, if it has this tree's list of servers.
+    /// Checks that the snapshot has the current tree's membership, and passes it to the protocol loop for the remaining checks.
     fn begin_restore(&self, restore: PreparedRestore) {
         let tree = self.core.tree();
         if tree.config_node() == restore.snapshot.tree.config_node() {

@@ -1,8 +1,8 @@
 //! Detects TTL nodes on a server that runs without `extendedTypesEnabled`.
 //!
-//! Such a server treats them as ephemeral nodes: they would never expire, and no client could create a child below them. A Java server
-//! without the setting deletes them at startup. So a server that finds TTL nodes before it serves does not start. A server that already
-//! serves, and gets them from a leader that has the setting, keeps running: a client's TTL node must not take a member out of its ensemble.
+//! Such a server treats them as ephemeral nodes: they never expire and cannot have children. A Java server without the setting
+//! deletes them at startup. Finding TTL nodes before serving is therefore fatal. A server that is already serving and receives
+//! them from the leader keeps running, because a client must not be able to take down a member by creating a TTL node.
 
 use crate::engine::Tree;
 use crate::error::FatalError;
@@ -16,18 +16,19 @@ pub(crate) struct UnsupportedTtlNodeDetector {
 }
 
 impl UnsupportedTtlNodeDetector {
-    /// Looks at the tree that is about to be served, or is being served.
+    /// Fails on a TTL node during the first check. Later checks only log the error, once.
     pub(crate) fn look(&mut self, tree: &Tree) -> Result<(), FatalError> {
         let begins = !std::mem::replace(&mut self.served, true);
         let Some(path) = (if self.told { None } else { tree.unrecognized_ttl() }) else { return Ok(()) };
         let sentence = format!(
-            "the node {path} has a time to live, and extendedTypesEnabled is not true: without it such nodes are taken for those of dead \
-             sessions. Put extendedTypesEnabled=true into zoo.cfg, or -Dzookeeper.extendedTypesEnabled=true into JVMFLAGS, on every server"
+            "found the TTL node {path}, but extendedTypesEnabled is not true, so it would be mistaken for an ephemeral node \
+             of an expired session. On every server, set extendedTypesEnabled=true in zoo.cfg or \
+             -Dzookeeper.extendedTypesEnabled=true in JVMFLAGS"
         );
         if begins {
             return Err(FatalError::Setting(sentence));
         }
-        error!("{sentence}. This server will not start again without it");
+        error!("{sentence}. This server will fail to restart without it");
         self.told = true;
         Ok(())
     }

@@ -1,8 +1,8 @@
-//! A server's lifecycle: startup and shutdown.
+//! Server startup and shutdown.
 //!
 //! ```text
-//!   ports, folders, the tree of the newest snapshot ──▶ the two loops, other servers, clients ──▶ ready
-//!   stop: hand leadership over, stop accepting, let answers leave, end the disk's threads
+//!   start: bind ports, open directories, load the newest snapshot ──▶ start both loops, accept peers and clients ──▶ ready
+//!   stop:  transfer leadership, stop accepting, flush replies, join the disk threads
 //! ```
 
 use super::ports::Ports;
@@ -40,9 +40,9 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use zookeeper_storage::{OpenedStoreParts, journal_add, open};
 
-/// How long a stopping server waits for another to lead.
+/// Timeout for the leadership transfer during shutdown.
 const HANDOVER: Duration = Duration::from_secs(2);
-/// How long it waits for answers to leave, and how often it looks whether they have.
+/// Timeout for flushing replies during shutdown.
 const DRAIN: Duration = Duration::from_secs(1);
 const DRAIN_LOOK: Duration = Duration::from_millis(5);
 
@@ -62,36 +62,36 @@ pub(super) struct Control {
     pub(super) reports: ActivityReportRequests,
 }
 
-/// How a server exited. The inner result is that of a server that did not fail to start.
+/// The outer error is a failure to start, the inner one a failure while running.
 pub(super) type Exit = Result<Result<(), FatalError>, StartError>;
 
 /// Runs a server until it exits. Must run on a current-thread runtime.
 pub(super) async fn run(config: Config, control: Control) -> Exit {
     if config.test_disk.is_some() {
-        warn!("the disk forgets what was not synced when this process ends: for tests only");
+        warn!("using a lossy disk (tests only): unsynced writes are lost when the process exits");
     }
     let disk = config.test_disk.unwrap_or(Disk::real);
     let data = disk(&config.data_dir);
-    // One folder is one disk: a disk may know more of its folder than what is in it.
+    // Use one `Disk` per directory, because a `Disk` may keep state beyond the files.
     let log = if config.data_log_dir == config.data_dir { data.clone() } else { disk(&config.data_log_dir) };
     let (kept, id) = (data.clone(), config.id);
     let local = LocalSet::new();
     let lived = local.run_until(live(data, log, config, control)).await;
-    // Closes every socket at once; then nobody sends to the disk's threads any more, and they end.
+    // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
     drop(local);
     let (stopped, threads) = lived.inspect_err(|why| {
-        // Record the reason in the journal, where the operator finds all other reasons for an outage.
+        // Record the error in the journal, alongside the other causes of outages.
         let (source, event) = (Source::Server(id.to_string()), Event::StartFailed { error: why.to_string() });
-        let text = journal::encode(&source, &event, &format!("{source} did not start: {why}"));
+        let text = journal::encode(&source, &event, &format!("{source} failed to start: {why}"));
         if let Err(fault) = journal_add(&kept, &moment(wall().0), &text) {
-            warn!(%fault, "could not write to the journal");
+            warn!(%fault, "failed to write to the journal");
         }
     })?;
     let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
     Ok(if panicked { Err(FatalError::Panicked) } else { stopped })
 }
 
-/// How a server stopped, and the disk's threads, to be waited for.
+/// The server's result, and the disk threads to join.
 type StopResultAndThreads = (Result<(), FatalError>, Vec<JoinHandle<()>>);
 
 async fn live(data: Disk, log: Disk, mut config: Config, control: Control) -> Result<StopResultAndThreads, StartError> {
@@ -124,7 +124,7 @@ async fn live(data: Disk, log: Disk, mut config: Config, control: Control) -> Re
         request = stop => if request.is_err() {
             Ok(())
         } else {
-            core.record(Event::StopRequested, "was told to stop");
+            core.record(Event::StopRequested, "received a shutdown request");
             tokio::select! {
                 stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
                 () = farewell(&core, &clients) => Ok(()),
@@ -134,7 +134,7 @@ async fn live(data: Disk, log: Disk, mut config: Config, control: Control) -> Re
     drop(protocol);
     if stopped.is_ok() {
         turns.abort();
-        // The turns hold the ways to the disk's threads until they are gone themselves.
+        // Wait for the task to drop its senders to the disk threads.
         let _ = turns.await;
     }
     Ok((stopped, threads))
@@ -150,7 +150,7 @@ struct RunningServerParts<T> {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// Lets the parts know each other, and the world know them.
+/// Wires the components together and opens the ports.
 fn assemble(
     config: &Rc<Config>,
     lists: ServerLists,
@@ -183,7 +183,7 @@ fn assemble(
     let data =
         disk::data::start(reader, snapshots.clone(), journal, log.commands.clone(), disk_events).map_err(StartError::Thread)?;
 
-    // A socket is watched by the runtime in which it was made, and the protocol may get another.
+    // A socket is registered with the runtime that created it, and the protocol loop may run on another.
     let detach = |ports: Vec<TcpListener>| ports.into_iter().map(TcpListener::into_std).collect::<Result<Vec<_>, _>>();
     let election_ports = detach(listen(ports.election)?).map_err(StartError::Thread)?;
     let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
@@ -222,7 +222,6 @@ fn assemble(
     Ok(RunningServerParts { core, turns, protocol, clients, client_addresses, threads: vec![log.handle, data.handle] })
 }
 
-/// Answers each request with a report of what the server is busy with.
 async fn answer(clients: Rc<Clients>, mut questions: ActivityReportRequests) {
     while let Some(question) = questions.recv().await {
         // Skip the report if the caller has stopped waiting.
@@ -233,13 +232,13 @@ async fn answer(clients: Rc<Clients>, mut questions: ActivityReportRequests) {
     }
 }
 
-/// Leaves nobody waiting: another server leads before this one is gone, and answers that are on their way arrive.
+/// Transfers leadership and flushes pending replies, so that neither peers nor clients have to time out.
 async fn farewell(core: &ReplicaThreadState, clients: &Clients) {
     if core.status().role == Role::Leader && !core.config().is_standalone() {
         match timeout(HANDOVER, core.hand_over()).await {
-            Ok(Ok(outcome)) => info!(?outcome, "handed leadership over"),
+            Ok(Ok(outcome)) => info!(?outcome, "leadership transfer finished"),
             Ok(Err(_)) => {}
-            Err(_) => warn!("nobody took leadership over in time"),
+            Err(_) => warn!("leadership transfer timed out"),
         }
     }
     clients.stop();
@@ -249,6 +248,6 @@ async fn farewell(core: &ReplicaThreadState, clients: &Clients) {
         }
     });
     if drained.await.is_err() {
-        info!("some clients were still connected");
+        info!("timed out draining client connections");
     }
 }

@@ -15,10 +15,9 @@ use zookeeper_wire::config::QuorumAndElectionAddress;
 /// Listen backlog of the admin and metrics ports.
 const HTTP_BACKLOG: u32 = 64;
 
-/// The ports of this server.
 pub(super) struct Ports {
-    /// Peers wait for a server that is connected and does not vote, but not for one that refuses connections. So this server refuses until
-    /// it can vote.
+    /// Not listening until this server can vote: peers wait for a connected server that does not vote, but not for one that
+    /// refuses connections.
     pub(super) election: Vec<ReservedPort>,
     pub(super) quorum: Vec<TcpListener>,
     pub(super) clients: ReservedClientHttpPorts,
@@ -41,8 +40,8 @@ impl Ports {
     }
 }
 
-/// The client, admin and metrics ports. They are bound first, so that a server finds out early if another one listens there. (If two start at once,
-/// the second finds out after loading its data.) A client that connects while this server loads its data is refused, and tries another server.
+/// The client, admin and metrics ports. They are bound first to detect conflicts early, although two servers that start
+/// simultaneously conflict only after loading their data. Clients that connect during loading are refused and try another server.
 pub(super) struct ReservedClientHttpPorts {
     clients: Option<ReservedPort>,
     secure_clients: Option<ReservedPort>,
@@ -51,13 +50,13 @@ pub(super) struct ReservedClientHttpPorts {
 }
 
 impl ReservedClientHttpPorts {
-    /// Takes what the configuration names.
+    /// Binds the configured ports.
     fn take(config: &Config) -> Result<ReservedClientHttpPorts, StartError> {
         let take = |address: Option<SocketAddr>| address.map(ReservedPort::new).transpose();
         let admin = match take(config.admin_address) {
-            // Java's servers of an ensemble do without, too.
+            // Java ensemble members also continue without the admin server.
             Err(error) if !config.is_standalone() => {
-                warn!(%error, "there is no admin server: its port is taken");
+                warn!(%error, "admin server disabled: failed to bind its port");
                 None
             }
             taken => taken?,

@@ -5,30 +5,30 @@ use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use runtime::page::LinkState;
 use std::sync::Mutex;
 
-/// The last known state of each connection. Two servers have one for elections, and a leader has another one to each learner.
+/// The last known state of each connection: one election connection per peer, and a quorum connection between the leader and each
+/// learner.
 #[derive(Default)]
 pub(crate) struct LinkStates(Mutex<SmallMap<(NodeId, LinkKind), LinkState>>);
 
 impl LinkStates {
-    /// A connection stands.
     pub(crate) fn stands(&self, peer: NodeId, link: LinkKind) {
         lock(&self.0).insert((peer, link), LinkState::Up);
     }
 
-    /// It was lost, or there is none.
+    /// Records a lost connection or a failed attempt.
     pub(crate) fn is_gone(&self, peer: NodeId, link: LinkKind, how: LinkLoss) {
         let state = if how == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
         lock(&self.0).insert((peer, link), state);
     }
 
-    /// What is known of the connections to a server: it is there as long as one of them stands.
+    /// The combined state of a peer's connections: `Up` if any of them is.
     pub(crate) fn to(&self, peer: NodeId) -> LinkState {
         let known = lock(&self.0);
         let of_peer: Vec<LinkState> = known.iter().filter(|((id, _), _)| *id == peer).map(|(_, &state)| state).collect();
         if of_peer.contains(&LinkState::Up) { LinkState::Up } else { of_peer.into_iter().max().unwrap_or(LinkState::New) }
     }
 
-    /// The same of all that were ever connected, or called in vain.
+    /// The combined state of every peer that was ever connected or dialed.
     pub(crate) fn all(&self) -> Vec<(NodeId, LinkState)> {
         let mut peers: Vec<NodeId> = lock(&self.0).keys().map(|&(peer, _)| peer).collect();
         peers.dedup();

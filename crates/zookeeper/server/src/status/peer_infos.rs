@@ -1,7 +1,7 @@
-//! Tracks which other servers run Quorate. A restore is safe only if all of them do.
+//! Tracks which peers run Quorate. A restore is safe only if all of them do.
 //!
-//! A Java server that gets its leader's snapshot keeps its old log. When it leads later, it brings others up to date from that log
-//! (`LearnerHandler.syncFollower`), in which nothing tells of a restore. A server that missed the restore would go on with the old tree.
+//! A Java server keeps its old log when it receives a snapshot. If it later becomes the leader, it syncs followers from that log
+//! (`LearnerHandler.syncFollower`), which has no record of the restore. A server that missed the restore would keep the old tree.
 
 use super::mutex::lock;
 use consensus::{NodeId, SmallMap};
@@ -18,12 +18,12 @@ struct PeerImplementationAndLists {
 }
 
 impl PeerImplementationTable {
-    /// Records what a peer's notification said.
+    /// Records the information in a peer's notification.
     pub(crate) fn hear(&self, peer: NodeId, is_quorate: bool, lists: Vec<Ensemble>) {
         lock(&self.0).insert(peer, PeerImplementationAndLists { is_quorate, lists });
     }
 
-    /// By which lists of servers it goes.
+    /// The memberships that the peer last reported.
     pub(crate) fn lists_of(&self, peer: NodeId) -> Vec<Ensemble> {
         lock(&self.0).get(&peer).map(|said| said.lists.clone()).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! A ZooKeeper server that stands alone, and a client of it.
+//! A standalone ZooKeeper server and a minimal client.
 
 use super::{block_on, free_port};
 use bytes::{Bytes, BytesMut};
@@ -10,7 +10,7 @@ use tempfile::{TempDir, tempdir};
 use zookeeper_server::{Config, Server};
 use zookeeper_wire::client::{ConnectRequest, ConnectResponse, RequestWithHeader};
 
-/// A server that stands alone, on a thread of its own and two more for its clients.
+/// A standalone server with one main thread and two socket threads.
 pub(crate) struct Standalone {
     pub(crate) clients: SocketAddr,
     pub(crate) admin: SocketAddr,
@@ -21,15 +21,15 @@ pub(crate) struct Standalone {
 
 impl Standalone {
     pub(crate) fn start(set: impl FnOnce(&mut Config)) -> Standalone {
-        let folder = tempdir().expect("a temporary folder");
+        let folder = tempdir().expect("create temp dir");
         let [clients, admin, metrics] = [(); 3].map(|()| SocketAddr::from((Ipv4Addr::LOCALHOST, free_port())));
         let mut config = Config::new(folder.path());
         config.client_address = Some(clients);
         config.admin_address = Some(admin);
         config.metrics_address = Some(metrics);
-        config.threads = NonZeroUsize::new(3).expect("not 0");
+        config.threads = NonZeroUsize::new(3).expect("non-zero");
         set(&mut config);
-        let server = block_on(Server::start(config)).expect("the server starts");
+        let server = block_on(Server::start(config)).expect("start the server");
         assert!(block_on(server.ready()), "the server exited before it was ready");
         let standalone = Standalone { clients, admin, metrics, server: Some(server), _folder: folder };
         assert!(standalone.word("srvr").contains("Mode: standalone"));
@@ -55,11 +55,11 @@ impl Drop for Standalone {
 }
 
 pub(crate) fn ask(address: SocketAddr, question: &[u8]) -> String {
-    let mut stream = TcpStream::connect(address).expect("somebody listens");
-    stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket");
-    stream.write_all(question).expect("somebody hears");
+    let mut stream = TcpStream::connect(address).expect("connect");
+    stream.set_read_timeout(Some(Duration::from_secs(10))).expect("set read timeout");
+    stream.write_all(question).expect("send request");
     let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("an answer, and its end");
+    stream.read_to_string(&mut answer).expect("read response to EOF");
     answer
 }
 
@@ -70,11 +70,11 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Waits until the server serves.
+    /// Opens a session, retrying until the server is serving.
     pub(crate) fn new(address: SocketAddr) -> Client {
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
-            assert!(Instant::now() < deadline, "nobody is served");
+            assert!(Instant::now() < deadline, "timed out opening a session");
             if let Ok(mut client) = TcpStream::connect(address).map(|stream| Client { stream, session: 0 })
                 && client.greet()
             {
@@ -85,7 +85,7 @@ impl Client {
     }
 
     fn greet(&mut self) -> bool {
-        self.stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket");
+        self.stream.set_read_timeout(Some(Duration::from_secs(10))).expect("set read timeout");
         let mut bytes = BytesMut::new();
         let password = Bytes::from_static(&[0; 16]);
         let request = ConnectRequest {
@@ -106,7 +106,7 @@ impl Client {
     pub(crate) fn send(&mut self, call: &RequestWithHeader) {
         let mut bytes = BytesMut::new();
         call.encode(&mut bytes);
-        self.stream.write_all(&bytes).expect("the server listens");
+        self.stream.write_all(&bytes).expect("send request");
     }
 
     pub(crate) fn frame(&mut self) -> Option<Vec<u8>> {

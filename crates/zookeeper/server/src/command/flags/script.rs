@@ -1,13 +1,13 @@
-//! A shell script that sets variables, as far as it can be understood without running it.
+//! Evaluates the variable assignments of a shell script without running it.
 //!
-//! Assignments are understood, with quotes, variables and their defaults; what a command would say is [`UNKNOWN`]. What stands behind a
-//! condition is read as if it held, and marked.
+//! Quotes, variable expansion and default values are supported. Command substitution yields [`UNKNOWN`]. Conditional assignments
+//! are applied as if the condition held, and marked as conditional.
 
 use super::super::error::{ConfigError, KeySource};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Stands for what only a running script could know.
+/// Placeholder for a value that cannot be determined without running the script.
 pub(in super::super) const UNKNOWN: char = '\u{fffd}';
 
 /// A character, and the index of its source location.
@@ -16,9 +16,9 @@ type CharWithOrigin = (char, usize);
 /// The variables that scripts have set so far. They override the environment.
 pub(super) struct ShellVariables<'a> {
     environment: &'a dyn Fn(&str) -> Option<String>,
-    /// `None`: it was taken away.
+    /// `None` marks a variable removed by `unset`.
     variables: BTreeMap<String, Option<Vec<CharWithOrigin>>>,
-    /// Each with whether it depends on a condition.
+    /// Source locations, each with a flag for whether it is conditional.
     places: Vec<(KeySource, bool)>,
     pub(super) warnings: Vec<String>,
 }
@@ -36,7 +36,7 @@ impl<'a> ShellVariables<'a> {
         ShellVariables { environment, variables: BTreeMap::new(), places: Vec::new(), warnings: Vec::new() }
     }
 
-    /// The words of a variable, as an unquoted `$NAME` gives them.
+    /// Splits a variable into words, like an unquoted `$NAME`.
     pub(super) fn words(&mut self, name: &str) -> Vec<VariableValueWord> {
         let letters = self.value(name).unwrap_or_default();
         let words = letters.split(|(letter, _)| letter.is_ascii_whitespace()).filter(|word| !word.is_empty());
@@ -75,7 +75,7 @@ impl<'a> ShellVariables<'a> {
         })
     }
 
-    /// Reads a script.
+    /// Applies the assignments in a script.
     pub(super) fn read(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         let mut reading =
@@ -91,9 +91,9 @@ struct ShellVariableParser<'r, 'a> {
     rest: Vec<char>,
     at: usize,
     line: usize,
-    /// How many conditions, loops and functions are open.
+    /// Nesting depth of conditionals, loops and functions.
     depth: usize,
-    /// The command depends on the one before it.
+    /// The current command follows `&&` or `||`, or runs in a subshell.
     doubtful: bool,
 }
 
@@ -112,7 +112,7 @@ impl ShellVariableParser<'_, '_> {
                 '\n' | ';' | '&' | '|' | '(' | ')' => {
                     self.carry_out(std::mem::take(&mut command));
                     let twice = matches!(letter, '&' | '|') && self.peek(1) == Some(letter);
-                    // What stands in a pipe or in brackets has a shell of its own.
+                    // Pipelines and parentheses run in a subshell.
                     self.doubtful = twice || matches!(letter, '|' | '(');
                     self.skip(if twice { 2 } else { 1 });
                 }
@@ -133,7 +133,7 @@ impl ShellVariableParser<'_, '_> {
         self.at = end;
     }
 
-    /// Does what a command does to variables.
+    /// Applies a command's effect on the variables.
     fn carry_out(&mut self, command: Vec<Vec<CharWithOrigin>>) {
         let mut words =
             command.into_iter().map(|word| (word.iter().map(|(letter, _)| letter).collect::<String>(), word)).peekable();
@@ -158,10 +158,10 @@ impl ShellVariableParser<'_, '_> {
             Some("." | "source") => {
                 let named: Vec<String> = words.skip(1).map(|(word, _)| word).collect();
                 let place = KeySource::Line(self.path.to_owned(), self.line);
-                self.script.warnings.push(format!("{place}: what {} sets is not looked at", named.join(" ")));
+                self.script.warnings.push(format!("{place}: variables set by the sourced file {} are ignored", named.join(" ")));
                 return;
             }
-            // Before a command an assignment is for that command alone.
+            // An assignment that prefixes a command applies only to that command.
             _ if !words.clone().all(|(word, _)| assignment(&word).is_some()) => return,
             _ => {}
         }
@@ -175,7 +175,7 @@ impl ShellVariableParser<'_, '_> {
 
     fn assign(&mut self, name: &str, adds: bool, mut value: Vec<CharWithOrigin>) {
         if self.depth > 0 || self.doubtful {
-            // It may be so or not. Unless it speaks of settings, nothing is taken away for it.
+            // A conditional assignment may not run. Keep the old value unless the new one may set system properties.
             let new = value.iter().filter(|(_, place)| self.script.places[*place].1).map(|(letter, _)| letter);
             let new: String = new.collect();
             if !["-D", "@", "-XX:VMOptionsFile="].iter().any(|option| new.contains(option)) {
@@ -188,7 +188,7 @@ impl ShellVariableParser<'_, '_> {
         self.script.variables.insert(name.to_owned(), Some(value));
     }
 
-    /// A word, up to a blank or a sign that ends a command, or up to the very end.
+    /// Parses a word up to whitespace or a command separator, or all remaining input if `until_eof` is set.
     fn word(&mut self, to_the_end: bool) -> Result<Vec<CharWithOrigin>, ConfigError> {
         let mut word = Vec::new();
         while let Some(letter) = self.peek(0) {
@@ -232,7 +232,7 @@ impl ShellVariableParser<'_, '_> {
         Ok(word)
     }
 
-    /// The next character as it is. The file must not end here: it is within `quote`, which was opened on line `opened`.
+    /// Consumes one character literally. EOF is reported as an unmatched `quote` on `open_line`.
     fn literal(&mut self, word: &mut Vec<CharWithOrigin>, opened: usize, quote: char) -> Result<(), ConfigError> {
         let letter = self.peek(0).ok_or_else(|| self.endless(opened, quote))?;
         let here = self.here();
@@ -249,11 +249,11 @@ impl ShellVariableParser<'_, '_> {
     fn endless(&self, line: usize, quote: char) -> ConfigError {
         ConfigError::At {
             place: KeySource::Line(self.path.to_owned(), line),
-            sentence: format!("the quote {quote} should end somewhere"),
+            sentence: format!("unmatched {quote}"),
         }
     }
 
-    /// `$NAME`, `${NAME:-…}`, `$(…)` or a command between backquotes.
+    /// Expands `$NAME`, `${NAME:-…}`, `$(…)` or a command in backticks.
     fn expand(&mut self, word: &mut Vec<CharWithOrigin>) -> Result<(), ConfigError> {
         let (here, opened) = (self.here(), self.line);
         match (self.peek(0), self.peek(1)) {
@@ -285,7 +285,7 @@ impl ShellVariableParser<'_, '_> {
                 }
                 word.extend(self.script.value(&name).unwrap_or_default());
             }
-            // An argument or a state of the shell, or a dollar that is one.
+            // A positional or special parameter, or a literal `$`.
             (_, next) => {
                 let special = next.is_some_and(|letter| letter.is_ascii_digit() || "@*#?$!-".contains(letter));
                 self.skip(if special { 2 } else { 1 });
@@ -295,7 +295,7 @@ impl ShellVariableParser<'_, '_> {
         Ok(())
     }
 
-    /// What stands between a bracket, which is next, and the one that closes it.
+    /// Consumes a balanced pair of brackets and returns the text between them.
     fn enclosed(&mut self, open: char, close: char) -> Result<String, ConfigError> {
         let (opened, mut inner, mut depth) = (self.line, String::new(), 0);
         loop {
@@ -310,7 +310,7 @@ impl ShellVariableParser<'_, '_> {
         }
     }
 
-    /// What `${inner}` stands for.
+    /// Expands `${inner}`.
     fn parameter(&mut self, inner: &str, line: usize) -> Result<Vec<CharWithOrigin>, ConfigError> {
         let end = inner.find(|letter| !is_of_name(letter)).unwrap_or(inner.len());
         let (name, rest) = inner.split_at(end);
@@ -325,7 +325,7 @@ impl ShellVariableParser<'_, '_> {
             Some('-' | '=') if counts => return Ok(value),
             Some('+') if !counts => return Ok(Vec::new()),
             Some('-' | '=' | '+') => &rest[1..],
-            // A part of it, or a change to it.
+            // Substring and pattern expansions are not evaluated.
             Some(_) => {
                 let here = self.here();
                 return Ok(vec![(UNKNOWN, here)]);
@@ -349,7 +349,7 @@ fn is_of_name(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || letter == '_'
 }
 
-/// The name in `NAME=…` or `NAME+=…`, and whether it is the latter.
+/// Returns the name in `NAME=…` or `NAME+=…`, and whether the assignment appends.
 fn assignment(word: &str) -> Option<(&str, bool)> {
     let (name, _) = word.split_once('=')?;
     let (name, adds) = name.strip_suffix('+').map_or((name, false), |name| (name, true));

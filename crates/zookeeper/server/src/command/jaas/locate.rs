@@ -15,7 +15,6 @@ use std::path::{Path, PathBuf};
 
 const PROVIDERS: [&str; 2] = ["sun.security.provider.ConfigFile", "com.sun.security.auth.login.ConfigFile"];
 
-/// The files to read, and how.
 pub(super) struct JaasFiles {
     pub(super) paths: Vec<PathBuf>,
     pub(super) expands_properties: bool,

@@ -1,9 +1,9 @@
-//! Keys for the ensemble: its servers, and how they reach agreement.
+//! Keys for ensemble membership, elections and replication.
 
 use super::super::value::{COUNT, PORT, SOME, UNLESS, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
-const SAME_LINK: &str = "the addresses of another server are tried in turn until one takes a connection";
+const SAME_LINK: &str = "a peer's addresses are tried in order until one accepts the connection";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("server.*", ValueKind::Text, ""),
@@ -13,32 +13,32 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("dynamicConfigFile", ValueKind::Text, ""),
     file_key("initLimit", SOME, ""),
     file_key("syncLimit", SOME, ""),
-    file_key("connectToLearnerMasterLimit", COUNT, "0").warned("a learner has initLimit to connect and to synchronize, together"),
+    file_key("connectToLearnerMasterLimit", COUNT, "0").warned("initLimit bounds a learner's total time to connect and synchronize"),
     file_key("electionAlg", ValueKind::Number(3, 3), "3"),
     file_key("peerType", ValueKind::Text, "participant"),
     file_key("standaloneEnabled", ValueKind::Bool, "true"),
     file_key("reconfigEnabled", ValueKind::Bool, "false"),
     file_key("oraclePath", ValueKind::Text, "")
-        .refused("an oracle decides between two servers, and without it two would count as a quorum of two"),
+        .refused("the oracle breaks ties between two servers; without it, a quorum would require both"),
     file_key("quorumListenOnAllIPs", ValueKind::Bool, "false"),
     key("multiAddress.enabled", ValueKind::Bool, "false"),
     key("multiAddress.reachabilityCheckEnabled", ValueKind::Bool, "true").warned(SAME_LINK),
     key("multiAddress.reachabilityCheckTimeoutMs", COUNT, "1000").warned(SAME_LINK),
     file_key("observerMasterPort", PORT, "0"),
     key("observerMaster.sizeLimit", COUNT, "33554432")
-        .warned("a follower keeps no transactions for observers: what they lack is read from its log"),
+        .warned("followers do not cache transactions for observers, but read them from the transaction log"),
     file_key("syncEnabled", ValueKind::Bool, "true")
-        .warned("an observer always writes its log and its snapshots, as with syncEnabled=true"),
+        .warned("observers always write the transaction log and snapshots, as with syncEnabled=true"),
     key("cnxTimeout", SOME, "5000"),
-    key("quorumCnxnTimeoutMs", UNLESS, "-1").warned("a server that connects must send its id within a fixed time, as with -1"),
-    file_key("quorum.cnxn.threads.size", COUNT, "20").warned("connections of servers need no threads of their own here"),
+    key("quorumCnxnTimeoutMs", UNLESS, "-1").warned("a connecting peer must send its id within a fixed timeout, as with -1"),
+    file_key("quorum.cnxn.threads.size", COUNT, "20").warned("peer connections do not use dedicated threads"),
     key("electionPortBindRetry", COUNT, "3"),
     key("fastleader.minNotificationInterval", SOME, "200"),
     key("fastleader.maxNotificationInterval", SOME, "60000"),
     key("observer.reconnectDelayMs", COUNT, "0"),
     key("observer.election.DelayMs", COUNT, "200"),
-    key("leader.maxTimeToWaitForEpoch", UNLESS, "-1").warned("a leader waits initLimit ticks for its epoch, as with -1"),
-    key("leaderConnectDelayDuringRetryMs", COUNT, "100").warned("a learner tries its leader again after 100 ms, as by default"),
+    key("leader.maxTimeToWaitForEpoch", UNLESS, "-1").warned("the leader waits initLimit ticks to establish its epoch, as with -1"),
+    key("leaderConnectDelayDuringRetryMs", COUNT, "100").warned("learners retry the connection to the leader at a fixed interval"),
     key("testingonly.initialZxid", ValueKind::Text, "")
-        .refused("it forges the number of the first transaction, for Java's own tests only"),
+        .refused("the key overrides the initial zxid and is intended only for Java's tests"),
 ];

@@ -3,19 +3,20 @@
 use super::super::value::{COUNT, LONG, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
-const HISTORY: &str = "a follower that is behind gets the missing transactions from the log, however many they are; of those that are older than the leader's newest snapshot at its start, at least the last 16 MiB";
-const GROUPED: &str = "all transactions that wait for the disk are synced together, without a delay";
+const HISTORY: &str = "a lagging follower catches up from the transaction log, however far behind it is; at least 16 MiB of the log before \
+     the leader's startup snapshot is available for this";
+const GROUPED: &str = "all pending transactions are synced in one batch, without a delay";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("snapCount", LONG, "100000"),
     key("snapSizeLimitInKb", LONG, "4194304"),
     key("preAllocSize", COUNT, "65536"),
-    key("txnLogSizeLimitInKb", LONG, "-1").warned("a new file of the log begins with each snapshot, as with -1"),
+    key("txnLogSizeLimitInKb", LONG, "-1").warned("the transaction log rolls over at each snapshot, as with -1"),
     file_key("autopurge.snapRetainCount", COUNT, "3"),
     file_key("autopurge.purgeInterval", UNLESS_HOURS, "0"),
     key("forceSync", ValueKind::YesNo, "yes")
-        .warned("the log is always synced before anything is acknowledged, as with forceSync=yes"),
-    key("fsync.warningthresholdms", COUNT, "1000").warned("the metric fsynctime shows how long syncs take"),
+        .warned("the transaction log is always synced before a write is acknowledged, as with forceSync=yes"),
+    key("fsync.warningthresholdms", COUNT, "1000").warned("use the fsynctime metric to monitor fsync latency"),
     key("flushDelay", LONG, "0").warned(GROUPED),
     key("maxWriteQueuePollTime", LONG, "0").warned(GROUPED),
     key("maxBatchSize", COUNT, "1000").warned(GROUPED),
@@ -23,9 +24,9 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("datadir.autocreate", ValueKind::Bool, "true"),
     key("snapshot.trust.empty", ValueKind::Bool, "false"),
     key("snapshot.compression.method", ValueKind::Text, "")
-        .warned("snapshots are written without compression, which every server reads"),
+        .warned("snapshots are written uncompressed, which every server can read"),
     key("serializeLastProcessedZxid.enabled", ValueKind::Bool, "true")
-        .warned("snapshots always name their last transaction, and older versions pass over that"),
+        .warned("snapshots always include the last processed zxid, which older versions ignore"),
     key("digest.enabled", ValueKind::Bool, "true"),
     key("closeSessionTxn.enabled", ValueKind::Bool, "true"),
     key("commitLogCount", COUNT, "500").warned(HISTORY),
@@ -33,5 +34,5 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("forceSnapshotSync", ValueKind::Bool, "false").warned(HISTORY),
 ];
 
-/// Hours; below one: never.
+/// An interval in hours. Zero or less disables it.
 const UNLESS_HOURS: ValueKind = ValueKind::Number(i32::MIN as i64, i32::MAX as i64);

@@ -3,17 +3,17 @@
 use super::super::value::ValueKind;
 use super::{ZooCfgKey, file_key, key};
 
-const JVM: &str = "there is no JVM here to watch or to ask";
+const JVM: &str = "Quorate does not run on a JVM";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("jvm.pause.*", ValueKind::Text, "").warned(JVM),
     key("jmx.*", ValueKind::Text, "").warned(JVM),
-    key("traceFile", ValueKind::Text, "").warned("it is a setting of Java's log, which servers do not read"),
-    key("clientCnxnSocket", ValueKind::Text, "").warned("it is a setting of Java's clients"),
+    key("traceFile", ValueKind::Text, "").warned("a Java logging setting that servers do not read"),
+    key("clientCnxnSocket", ValueKind::Text, "").warned("applies only to Java clients"),
     key("serverCnxnSocket", ValueKind::Text, "")
-        .warned("it chooses between parts of Java's server; which clients are served is the same"),
+        .warned("selects a Java server component and does not affect which clients are served"),
     key("observer.syncEnabled", ValueKind::Bool, "true")
-        .warned("an observer always writes its log and its snapshots, as by default"),
+        .warned("observers always write the transaction log and snapshots, which is the default"),
     key("controllerPort", ValueKind::Text, "")
-        .warned("it is the port of a program in Java's own tests, which servers do not read"),
+        .warned("used only by a Java test tool, not by servers"),
 ];

@@ -3,8 +3,8 @@
 use super::super::value::{COUNT, LONG, SOME, UNLESS, ValueKind};
 use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
-const THROTTLE: &str = "requests are held back by globalOutstandingLimit, and by how much memory they take";
-const CONNECTIONS: &str = "connections are let in as they come, up to maxClientCnxns and maxCnxns";
+const THROTTLE: &str = "requests are throttled by globalOutstandingLimit and by memory usage";
+const CONNECTIONS: &str = "connections are not rate-limited; only maxClientCnxns and maxCnxns apply";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("minSessionTimeout", UNLESS, "-1"),
@@ -19,7 +19,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("enforceQuota", ValueKind::Bool, "false"),
     key("extendedTypesEnabled", ValueKind::Bool, "false"),
     key("emulate353TTLNodes", ValueKind::Bool, "false")
-        .refused("nodes with a time to live have the format of 3.5.4 here, and those of 3.5.3 would be misread"),
+        .refused("TTL nodes use the 3.5.4 format, so nodes written by 3.5.3 would be misread"),
     key("znode.container.checkIntervalMs", SOME, "60000").at(JavaKeyLookup::Flags),
     key("znode.container.maxPerMinute", SOME, "10000").at(JavaKeyLookup::Flags),
     key("znode.container.maxNeverUsedIntervalMs", COUNT, "0").at(JavaKeyLookup::FlagsOfAll),
@@ -32,6 +32,6 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("request_stale_connection_check", ValueKind::Bool, "true").warned(THROTTLE),
     key("request_throttler.shutdownTimeout", COUNT, "10000").warned(THROTTLE),
     key("throttled_op_wait_time", COUNT, "0").warned(THROTTLE),
-    key("request.timeout", LONG, "").warned("it is a setting of clients, which a server in Java does not read, either"),
+    key("request.timeout", LONG, "").warned("a client setting that Java servers also ignore"),
     key("connection_throttle_*", ValueKind::Text, "").warned(CONNECTIONS),
 ];

@@ -3,9 +3,9 @@
 use super::super::value::{COUNT, LONG, PORT, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
-const ADMIN_TLS: &str = "TLS is not built yet, so requests to the admin server would not be encrypted";
-const PROMETHEUS: &str = "metrics need neither threads of their own nor a JVM here";
-const AUDIT: &str = "there is no audit log yet";
+const ADMIN_TLS: &str = "the admin server does not support TLS, so requests would be unencrypted";
+const PROMETHEUS: &str = "metrics use neither worker threads nor a JVM";
+const AUDIT: &str = "audit logging is not supported";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("quorate.log.format", ValueKind::Text, "zookeeper"),
@@ -16,8 +16,8 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("admin.serverAddress", ValueKind::Text, "0.0.0.0"),
     key("admin.serverPort", PORT, "8080"),
     key("admin.commandURL", ValueKind::Text, "/commands"),
-    key("admin.idleTimeout", LONG, "30000").warned("silent connections to the admin server are closed after a fixed time"),
-    key("admin.httpVersion", COUNT, "11").warned("the admin server speaks HTTP/1.1, as by default"),
+    key("admin.idleTimeout", LONG, "30000").warned("idle admin connections are closed after a fixed timeout"),
+    key("admin.httpVersion", COUNT, "11").warned("the admin server always uses HTTP/1.1, which is the default"),
     key("admin.needClientAuth", ValueKind::Bool, "false").refused(ADMIN_TLS),
     key("admin.forceHttps", ValueKind::Bool, "false").refused(ADMIN_TLS),
     key("admin.portUnification", ValueKind::Bool, "false").refused(ADMIN_TLS),
@@ -32,11 +32,11 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("metricsProvider.numWorkerThreads", COUNT, "1").warned(PROMETHEUS),
     file_key("metricsProvider.maxQueueSize", COUNT, "1000000").warned(PROMETHEUS),
     file_key("metricsProvider.workerShutdownTimeoutMs", COUNT, "1000").warned(PROMETHEUS),
-    file_key("metricsProvider.*", ValueKind::Text, "").warned("it is a setting of a metrics provider that exists only in Java"),
+    file_key("metricsProvider.*", ValueKind::Text, "").warned("applies to a metrics provider that exists only in Java"),
     key("audit.enable", ValueKind::Bool, "false").warned(AUDIT),
     key("audit.impl.class", ValueKind::Text, "").warned(AUDIT),
-    key("pathStats.*", ValueKind::Text, "").warned("requests are not counted by path; Java's counts go to its log"),
+    key("pathStats.*", ValueKind::Text, "").warned("per-path request statistics, which Java writes to its log, are not collected"),
     key("messageTracker.*", ValueKind::Text, "")
-        .warned("messages between servers are not kept; Java's are printed to its log when a link ends"),
-    key("leader.ackLoggingFrequency", COUNT, "1000").warned("it is about lines that only Java's log has"),
+        .warned("peer messages, which Java logs when a connection closes, are not recorded"),
+    key("leader.ackLoggingFrequency", COUNT, "1000").warned("controls log messages that only Java emits"),
 ];

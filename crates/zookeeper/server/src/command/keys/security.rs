@@ -3,20 +3,21 @@
 use super::super::value::ValueKind;
 use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
-const IN_KRB5_CONF: &str = "the realm and its KDCs are taken from krb5.conf";
-const PROVIDER: &str = "only Java's own providers for `digest`, `ip`, `sasl` and `x509` work here, so access lists with other schemes would allow nobody, or be refused";
-/// Access lists may name who has logged in by SASL.
+const IN_KRB5_CONF: &str = "the realm and its KDCs are read from krb5.conf";
+const PROVIDER: &str = "only the built-in `digest`, `ip`, `sasl` and `x509` providers are supported, so ACLs with other schemes would match no \
+     client or be rejected";
+/// Enables the `sasl` scheme in ACLs.
 pub(in crate::command) const SASL_PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
-/// Access lists may name who has shown a certificate.
+/// Enables the `x509` scheme in ACLs.
 pub(in crate::command) const X509_PROVIDER: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
-/// Those that may be named.
+/// The accepted values of `authProvider.N`.
 pub(in crate::command) const BUILT_IN_PROVIDERS: [&str; 4] = [
     SASL_PROVIDER,
     X509_PROVIDER,
     "org.apache.zookeeper.server.auth.DigestAuthenticationProvider",
     "org.apache.zookeeper.server.auth.IPAuthenticationProvider",
 ];
-const DIGEST: &str = "the digests of clients would not match those in the access lists";
+const DIGEST: &str = "client digests would not match those stored in ACLs";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("skipACL", ValueKind::YesNo, "no"),
@@ -25,13 +26,13 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
         .refused("clients could still authenticate with a digest"),
     key("DigestAuthenticationProvider.digestAlg", ValueKind::Text, "SHA1").refused(DIGEST),
     key("IPAuthenticationProvider.usexforwardedfor", ValueKind::Bool, "false")
-        .refused("operators behind a proxy would be known by the proxy's address, and not by their own"),
+        .refused("admin requests through a proxy would be authenticated by the proxy's address instead of the caller's"),
     key("authProvider.*", ValueKind::Text, "").refused(PROVIDER),
     key("enforce.auth.enabled", ValueKind::Bool, "false"),
     key("enforce.auth.schemes", ValueKind::Text, ""),
-    key("ensembleAuthName", ValueKind::Text, "").refused("clients that meant another ensemble would be served by this one"),
+    key("ensembleAuthName", ValueKind::Text, "").refused("clients that expect a different ensemble would be accepted"),
     key("enableEagerACLCheck", ValueKind::Bool, "false")
-        .warned("the leader checks access lists, as it does in Java without this key"),
+        .warned("ACLs are checked on the leader, which is Java's default"),
     key("java.security.auth.login.config", ValueKind::Text, "").at(JavaKeyLookup::Flags),
     key("sasl.serverconfig", ValueKind::Text, "Server"),
     key("superUser", ValueKind::Text, ""),
@@ -41,14 +42,14 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("allowSaslFailedClients", ValueKind::Bool, "false"),
     key("letAnySaslUserDoX", ValueKind::Text, ""),
     key("SASLAuthenticationProvider.superPassword", ValueKind::Text, ""),
-    key("sasl.*", ValueKind::Text, "").warned("it is a setting of Java's clients"),
+    key("sasl.*", ValueKind::Text, "").warned("applies only to Java clients"),
     key("java.security.krb5.conf", ValueKind::Text, "").at(JavaKeyLookup::Flags),
     key("java.security.krb5.realm", ValueKind::Text, "").at(JavaKeyLookup::Flags).warned(IN_KRB5_CONF),
     key("java.security.krb5.kdc", ValueKind::Text, "").at(JavaKeyLookup::Flags).warned(IN_KRB5_CONF),
     key("kerberos.removeHostFromPrincipal", ValueKind::Bool, "false"),
     key("kerberos.removeRealmFromPrincipal", ValueKind::Bool, "false"),
     key("kerberos.*", ValueKind::Text, "")
-        .warned("tickets are fetched when they are needed, by the system's library and without kinit"),
+        .warned("the system Kerberos library obtains tickets on demand, without kinit"),
     key("security.auth_to_local", ValueKind::Text, "DEFAULT"),
     file_key("quorum.auth.enableSasl", ValueKind::Bool, "false"),
     file_key("quorum.auth.learnerRequireSasl", ValueKind::Bool, "false"),

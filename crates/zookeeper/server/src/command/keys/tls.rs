@@ -1,13 +1,13 @@
-//! TLS: the same keys for clients and between servers.
+//! TLS keys, which are the same for client and peer connections apart from the prefix.
 
 use super::super::value::{SOME, ValueKind};
 use super::{ZooCfgKey, key};
 
-const SUPPLIER: &str = "certificates come from files here, and not from Java's classes";
+const SUPPLIER: &str = "certificates can be loaded only from files, not from Java classes";
 const CRL: &str =
-    "the list of revoked certificates is a file (quorate.ssl.crl.file, quorate.ssl.quorum.crl.file); none is fetched";
-const OCSP: &str = "nobody is asked which certificates were revoked, so whoever shows such a certificate would be let in";
-const PATIENCE: &str = "ten seconds are waited for the first word";
+    "CRLs are read from a file (quorate.ssl.crl.file, quorate.ssl.quorum.crl.file) and never fetched";
+const OCSP: &str = "OCSP responders are not queried, so revoked certificates would be accepted";
+const PATIENCE: &str = "the handshake detection timeout is fixed at 10 seconds";
 
 macro_rules! keys {
     ($prefix:literal, $more:expr) => {
@@ -40,9 +40,9 @@ macro_rules! keys {
 pub(super) const FOR_CLIENTS: &[ZooCfgKey] = keys!(
     "ssl.",
     key("ssl.authProvider", ValueKind::Text, "x509")
-        .refused("clients are known by the subjects of their certificates, and by nothing else in them")
+        .refused("clients are identified only by their certificate subject")
 );
 pub(super) const BETWEEN_SERVERS: &[ZooCfgKey] = keys!(
     "ssl.quorum.",
-    key("ssl.*", ValueKind::Text, "").warned("Java's servers know no such key, either, or it is about Netty")
+    key("ssl.*", ValueKind::Text, "").warned("the key is specific to Netty, or unknown to Java servers as well")
 );

@@ -3,17 +3,18 @@
 use super::super::value::{COUNT, ValueKind};
 use super::{ZooCfgKey, key};
 
-const THREADS: &str = "the key threads says how many threads serve clients";
+const THREADS: &str = "use the `threads` key to set the number of client threads";
 const CACHE: &str = "responses are not cached";
-const WATCHES: &str = "there is only one way to store watches, and it needs no cleaning";
-const LINKS: &str = "queues to other servers are limited by bytes";
+const WATCHES: &str = "Quorate has a single watch manager, which needs no cleaner threads";
+const LINKS: &str = "peer send queues are bounded by size in bytes";
 const KEEP_ALIVE: &str =
-    "servers ping each other over the quorum port, and connections for elections are always kept up by the system, as with true";
-const CLIENT_KEEP_ALIVE: &str = "clients ping their server, and connections that are silent for too long are closed";
+    "quorum connections use pings, and election connections always use TCP keep-alive, as with true";
+const CLIENT_KEEP_ALIVE: &str = "clients send pings, and idle connections time out";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("threads", ValueKind::Number(0, 1024), "0")
-        .ours("threads for clients and the tree; with more than 1, another runs Zab. 0: one for each core, or 1 with two cores"),
+        .ours("number of threads for clients and the tree. Above 1, Zab runs on an additional thread. 0 means one per core, \
+             or 1 on two cores"),
     key("serverCnxnFactory", ValueKind::Text, "").warned(THREADS),
     key("nio.*", ValueKind::Text, "").warned(THREADS),
     key("netty.*", ValueKind::Text, "").warned(THREADS),

@@ -8,10 +8,10 @@ use super::{
 use std::collections::BTreeMap;
 
 impl ConfiguredValues {
-    /// Takes what counts in Java. What is unknown, or about the JVM, is passed over.
+    /// Applies the flags that Java would honor. Unknown and JVM-only flags are skipped.
     pub(super) fn with_flags(mut self, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
         self.warnings.extend(flags.warnings);
-        // Of two that say the same the latter counts.
+        // The last duplicate wins.
         let mut latest: BTreeMap<String, SystemPropertyFlag> = BTreeMap::new();
         for flag in flags.flags {
             if let Some(earlier) =
@@ -32,11 +32,11 @@ impl ConfiguredValues {
             let (place, place_name) = (flag.place.clone(), flag.place.to_string());
             if key.place == JavaKeyLookup::File {
                 self.warnings
-                    .push(format!("{place_name}: -D{} has no effect, as in Java: {name} counts in zoo.cfg only", flag.name));
+                    .push(format!("{place_name}: -D{} has no effect, as in Java: set {name} in zoo.cfg", flag.name));
                 continue;
             }
             if key.place == JavaKeyLookup::Both && self.in_file.contains(name) {
-                self.notes.push(format!("{place_name}: -D{} gives way to {name} in zoo.cfg, as in Java", flag.name));
+                self.notes.push(format!("{place_name}: -D{} is overridden by {name} in zoo.cfg, as in Java", flag.name));
                 continue;
             }
             if let Some(sentence) = unreadable(&flag) {
@@ -50,11 +50,11 @@ impl ConfiguredValues {
             self.values.insert(key.name, stated);
             taken.entry(place_name).or_default().push(key.name);
         }
-        self.notes.extend(taken.into_iter().map(|(place, names)| format!("taken from {place}: {}", names.join(", "))));
+        self.notes.extend(taken.into_iter().map(|(place, names)| format!("settings from {place}: {}", names.join(", "))));
         Ok(self)
     }
 
-    /// Takes back what the file says of keys on which an ensemble has to agree, and which Java's servers do not read there.
+    /// Discards the zoo.cfg values of keys that must match across the ensemble and that Java servers read only from flags.
     pub(in super::super) fn keep_to_flags(&mut self, warnings: &mut Vec<String>) {
         for key in keys::all().filter(|key| key.place == JavaKeyLookup::FlagsOfAll) {
             let in_file = |stated: &LocatedValue| {
@@ -66,8 +66,8 @@ impl ConfiguredValues {
             } else if !stated.value.is_empty() && !key.kind.is_same(&stated.value, key.default) {
                 let (place, shown) = (&stated.place, stated.shown());
                 warnings.push(format!(
-                    "{place}: {shown} has no effect in an ensemble, as in Java, whose servers would not go by it: it counts as -D{shown} \
-                     in JVMFLAGS or java.env, on every server"
+                    "{place}: {shown} has no effect in an ensemble, because Java servers ignore it in zoo.cfg: set \
+                     -D{shown} in JVMFLAGS or java.env on every server"
                 ));
             }
         }
@@ -83,16 +83,16 @@ fn meant(flag: &str) -> Option<(&'static ZooCfgKey, &str)> {
     }
 }
 
-/// Why nobody can tell what a flag of a script says without running it.
+/// Returns an error message if the flag's value cannot be determined without running its script.
 fn unreadable(flag: &SystemPropertyFlag) -> Option<String> {
     let name = &flag.name;
     if flag.value.contains(UNKNOWN) {
         Some(format!(
-            "-D{name} gets its value from a command, and this file is read here and not run: it should say the value itself"
+            "-D{name} gets its value from a command, but this file is parsed, not executed: use a literal value"
         ))
     } else if flag.conditional {
         Some(format!(
-            "-D{name} depends on a condition, and this file is read here and not run: it should stand there without one"
+            "-D{name} depends on a condition, but this file is parsed, not executed: set it unconditionally"
         ))
     } else {
         None

@@ -1,4 +1,4 @@
-//! How JAAS files are located and their properties expanded.
+//! Tests for JAAS file lookup and property expansion.
 
 use super::super::jaas::PROPERTY;
 use super::Folder;

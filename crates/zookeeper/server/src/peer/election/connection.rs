@@ -63,7 +63,7 @@ async fn read(
             Err(malformed) => return io::Error::new(ErrorKind::InvalidData, malformed),
         };
         let room = unread.room(frame.len()).await;
-        // What cannot be understood is passed over, as Java does.
+        // Skip malformed notifications, as Java does.
         let heard = notification(&frame);
         if let Ok(ReceivedNotification { configuration: Some(list), .. }) = &heard
             && sid >= 0

@@ -15,7 +15,8 @@ use tracing::warn;
 use zookeeper_wire::config::HostPort;
 use zookeeper_wire::election::InitialMessage;
 
-/// Greets a server. The connection stays if this server has the larger id; else the other one opens its own.
+/// Connects and sends the initial message. Keeps the connection if this server has the higher id; otherwise the peer connects
+/// back.
 pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, places: Vec<HostPort>) {
     let stream = match connect(&places, election.connect_timeout).await {
         Ok(stream) => stream,
@@ -30,7 +31,7 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, places: Vec<
         Ok(socket) => socket,
         Err(error) => {
             if election.tls.is_some() || election.logins.is_some() {
-                warn!(server = sid, "a server's election port: {error}");
+                warn!(server = sid, "handshake with the peer's election port failed: {error}");
             }
             return election.on_unreachable(sid, LinkLoss::Lost);
         }
@@ -43,14 +44,14 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, places: Vec<
     }
 }
 
-/// Encrypts a connection, says who calls, and logs in, as far as it is asked for (Java: `QuorumCnxManager.initiateConnection`).
+/// Sets up TLS, sends the initial message and authenticates, as configured (Java: `QuorumCnxManager.initiateConnection`).
 async fn greet(election: &ElectionTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<ClientOrPeerSocket> {
     let socket = match &election.tls {
         Some(tls) => tls.call(stream, places).await?,
         None => ClientOrPeerSocket::Plain(stream),
     };
     let greeting = InitialMessage { sid: election.me, addresses: election.address.iter().cloned().collect() };
-    // Send it in one write: Java accepts no other connection until it has read the greeting.
+    // Use a single write: Java accepts no other connection until it has read the initial message.
     (&socket).write_all(&greeting.encode()).await?;
     if let Some(logins) = &election.logins {
         logins.log_in(&socket, places).await?;

@@ -1,8 +1,8 @@
-//! Keep-alive for election connections. They are idle between elections, and must work when one begins.
+//! TCP keep-alive for election connections, which are idle between elections but must work when one begins.
 //!
-//! A firewall forgets a connection over which nothing came for a while, and tells neither end: votes would go into it for as long as the
-//! kernel repeats them, a quarter of an hour. So the kernel asks now and then whether the other end is still there, which also keeps it
-//! in a firewall's mind, and what nobody acknowledges soon ends the connection. A new one is opened then, and says again what was said last.
+//! Firewalls silently drop idle connections, and the kernel would then retransmit votes for about 15 minutes. Keep-alive probes
+//! detect this and refresh the firewall's state, and a short user timeout closes a connection with unacknowledged data. The
+//! replacement connection resends the last notification.
 
 use rustix::io::Result;
 use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl};
@@ -10,19 +10,18 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tracing::debug;
 
-/// After so long a silence the other end is asked. Firewalls remember for a minute at least.
+/// Idle time before the first probe. Firewalls keep idle connections for at least a minute.
 const SILENCE: Duration = Duration::from_secs(30);
-/// If it has not answered when so much more has passed, it is gone: where there is a time to acknowledge, Linux does not ask again.
+/// Timeout for a probe. With `TCP_USER_TIMEOUT` set, Linux closes the connection instead of probing again.
 const ANSWER: Duration = Duration::from_secs(10);
-/// A vote is acknowledged within this. A packet that was lost is sent again four times meanwhile; a follower without a leader waits about
-/// as long (`syncLimit`).
+/// Maximum time that a vote may remain unacknowledged. Allows four retransmissions, and is about as long as a follower waits for
+/// its leader (`syncLimit`).
 #[cfg(target_os = "linux")]
 const ACKNOWLEDGED_MS: u32 = 5_000;
 
-/// Lets the kernel find out whether the other end is still there.
 pub(super) fn watch_over(stream: &TcpStream) {
     if let Err(error) = set(stream) {
-        debug!(%error, "the kernel does not watch over a connection for elections");
+        debug!(%error, "failed to enable TCP keep-alive on an election connection");
     }
 }
 
@@ -45,8 +44,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_kernel_asks_and_does_not_wait_for_long() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let stream = TcpStream::connect(listener.local_addr().expect("its address")).await.expect("somebody listens");
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
+        let stream = TcpStream::connect(listener.local_addr().expect("get local address")).await.expect("connect");
         watch_over(&stream);
         assert_eq!(socket_keepalive(&stream), Ok(true));
         assert_eq!(tcp_keepidle(&stream), Ok(SILENCE));

@@ -17,7 +17,7 @@ use tracing::{debug, warn};
 use zookeeper_wire::config::HostPort;
 use zookeeper_wire::election::InitialMessage;
 
-/// The observers' common id (`QuorumPeer.OBSERVER_ID`): the receiver gives each a number of its own.
+/// The id shared by anonymous observers (`QuorumPeer.OBSERVER_ID`). The receiver assigns each a unique one.
 const NOBODY: i64 = -1;
 
 /// Accepts connections for as long as the server runs.
@@ -33,9 +33,9 @@ pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListene
             match greeted.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                    warn!(%from, "a server is not let in at the election port: {error}");
+                    warn!(%from, "rejected peer on the election port: {error}");
                 }
-                Err(error) => debug!(%from, %error, "a connection for elections without a greeting"),
+                Err(error) => debug!(%from, %error, "election connection failed before its initial message"),
             }
         });
     }
@@ -60,12 +60,12 @@ async fn greet(election: &Rc<ElectionTransport>, stream: TcpStream, from: Socket
     }
     let sid = if greeting.sid == NOBODY { election.private_id() } else { greeting.sid };
     if sid == election.me && election.called_from.borrow().values().any(|here| *here == from) {
-        debug!(%from, "this server has called itself, where another one was before");
+        debug!(%from, "connected to self at a peer's former address");
     } else if sid == election.me {
-        warn!(%from, "another server has this server's id, {sid}");
+        warn!(%from, "duplicate server id: another server also uses id {sid}");
     } else if sid < election.me && greeting.sid != NOBODY {
         drop(socket);
-        // Strangers are called back where they came from, at the port that they name, and nowhere else.
+        // Dial unconfigured peers back only at their source IP, on the port that they advertise.
         let place = greeting.addresses.first().map(|address| HostPort { host: from.ip().to_string(), port: address.port });
         election.on_called(sid, place);
     } else if election.admits(sid) {

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use tracing::warn;
 use zookeeper_wire::config::HostPort;
 
-/// Connects to the leader, or says that it cannot. Whether to try again is for the protocol to say.
+/// Connects to the leader, or reports it as unreachable. The protocol decides whether to retry.
 pub(crate) async fn dial(quorum: Rc<QuorumTransport>, peer: NodeId, places: Vec<HostPort>) {
     let stream = match connect(&places, quorum.connect_timeout).await {
         Ok(stream) => stream,
@@ -22,13 +22,13 @@ pub(crate) async fn dial(quorum: Rc<QuorumTransport>, peer: NodeId, places: Vec<
     match known.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
         Ok(socket) => quorum.on_dialed(peer, SocketWithCutSwitch::opened(socket)),
         Err(error) => {
-            warn!(leader = %peer, "the leader's quorum port: {error}");
+            warn!(leader = %peer, "handshake with the leader's quorum port failed: {error}");
             quorum.on_unreachable(peer, LinkLoss::Lost);
         }
     }
 }
 
-/// Encrypts a connection and logs in, as far as it is asked for (Java: `Learner.connectToLeader`).
+/// Sets up TLS and authenticates, as configured (Java: `Learner.connectToLeader`).
 async fn make_known(quorum: &QuorumTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<ClientOrPeerSocket> {
     let socket = match &quorum.tls {
         Some(tls) => tls.call(stream, places).await?,

@@ -12,20 +12,20 @@ use tokio::time::{Instant, timeout};
 use zookeeper_storage::ReceiveProgress;
 use zookeeper_wire::quorum::snapshot::signature;
 
-/// How often the member is notified that a snapshot is still arriving. The leader sends nothing else meanwhile.
+/// Interval between progress events to the member, which receives nothing else from the leader during the transfer.
 const TELL: Duration = Duration::from_secs(1);
 
-/// A snapshot being received. Each piece is answered with the progress so far.
+/// A snapshot being received. Each chunk is acknowledged with a progress report.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     pub(crate) bytes: mpsc::Sender<Bytes>,
     pub(crate) progress: mpsc::Receiver<Result<ReceiveProgress, String>>,
 }
 
-/// Begins to receive the snapshot of a position from a leader.
+/// Starts receiving a leader's snapshot at the given position.
 pub(crate) type BeginSnapshot = Box<dyn Fn(NodeId, Position) -> IncomingSnapshot>;
 
-/// Receives a whole snapshot. What `buffer` holds afterwards is what follows it.
+/// Receives a complete snapshot, and leaves any bytes after it in `buffer`.
 pub(crate) async fn receive(
     quorum: &QuorumTransport,
     (peer, connection): (NodeId, PeerConnectionId),
@@ -47,16 +47,16 @@ pub(crate) async fn receive(
             tell();
         }
         let piece = buffer.split().freeze();
-        // Who has gone away has said why, or said that it was whole.
+        // If the writer has exited, it has already reported an error or completion.
         let _ = arriving.bytes.send(piece.clone()).await;
-        // The last piece takes as long as it takes to make a tree of them all.
+        // The last chunk is slow, because its acknowledgement waits for the tree to be built.
         let progress = loop {
             match timeout(TELL, arriving.progress.recv()).await {
                 Ok(progress) => break progress,
                 Err(_) => tell(),
             }
         };
-        let progress = progress.unwrap_or_else(|| Err("the disk's thread has gone".to_owned()));
+        let progress = progress.unwrap_or_else(|| Err("snapshot writer thread exited".to_owned()));
         let ReceiveProgress { taken, whole } = progress.map_err(|why| io::Error::new(ErrorKind::InvalidData, why))?;
         buffer.extend_from_slice(&piece[taken..]);
         if whole {
@@ -65,7 +65,7 @@ pub(crate) async fn receive(
     }
 }
 
-/// The words that end the transfer.
+/// Consumes and verifies the signature that ends the transfer.
 async fn take_signature(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> io::Result<()> {
     let signature = signature();
     while buffer.len() < signature.len() {
@@ -74,6 +74,6 @@ async fn take_signature(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> 
     if buffer.split_to(signature.len()) == signature {
         Ok(())
     } else {
-        Err(io::Error::new(ErrorKind::InvalidData, "a snapshot without its signature"))
+        Err(io::Error::new(ErrorKind::InvalidData, "missing signature after the snapshot"))
     }
 }

@@ -18,7 +18,7 @@ use zookeeper_wire::config::list_in;
 use zookeeper_wire::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader};
 use zookeeper_wire::txn;
 
-/// About what a proposal and its commit take on average. Room for the messages of a read is made by it.
+/// Approximate average size of proposal and commit packets, used to preallocate the message batch.
 const PACKET_BYTES_USUAL: usize = 128;
 /// Unsent bytes for the leader above which a follower stops reading from its observers. Its own clients' writes stay below this.
 const UPLINK_BYTES_HIGH: usize = 48 << 20;
@@ -30,13 +30,12 @@ pub(crate) struct QuorumConnection {
     pub(crate) id: PeerConnectionId,
     stream: SocketWithCutSwitch,
     outbox: RefCell<Outbox>,
-    /// The writer waits for the socket or for a snapshot's next piece: whatever is pushed is its business.
+    /// The writer task is waiting for the socket or a snapshot chunk, and will send anything pushed meanwhile.
     writing: Cell<bool>,
-    /// Whether the member waits for the outbox to drain.
+    /// Whether the member is waiting for the outbox to drain.
     awaited: Cell<bool>,
     /// Wakes the writer.
     wake: Notify,
-    /// So many bytes were read.
     heard: Cell<u64>,
 }
 
@@ -53,12 +52,11 @@ impl QuorumConnection {
         }
     }
 
-    /// So many bytes were read from it.
     pub(crate) fn heard(&self) -> u64 {
         self.heard.get()
     }
 
-    /// Where the peer is.
+    /// The peer's address.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
         self.stream.peer_addr().ok()
     }
@@ -76,12 +74,11 @@ impl QuorumConnection {
         self.outbox.borrow_mut().push_snapshot(leaving);
     }
 
-    /// How many bytes wait until the peer takes them.
     pub(crate) fn unread(&self) -> usize {
         self.outbox.borrow().len()
     }
 
-    /// Whether little waits. If much does, `PeerEvent::Drained` will tell when it has gone.
+    /// Whether the outbox is at or below the low watermark. If not, `PeerEvent::Drained` is sent once it is.
     pub(crate) fn is_drained(&self) -> bool {
         let drained = self.outbox.borrow().is_drained();
         self.awaited.set(self.awaited.get() || !drained);
@@ -95,14 +92,13 @@ impl QuorumConnection {
         tells
     }
 
-    /// Writes what was pushed, as far as the socket takes it; the writer writes the rest. False if so much waits that the peer
-    /// cannot be reading.
+    /// Writes as much as the socket accepts, and leaves the rest to the writer task. Returns false if the outbox has overflowed.
     pub(crate) fn flush(&self) -> bool {
         if !self.writing.get() {
             let written = self.outbox.borrow_mut().write(&self.stream);
             match written {
                 Ok(OutboxWriteResult::All) => {}
-                // An error comes up again when the writer tries.
+                // The writer task will hit the same error and report it.
                 Ok(OutboxWriteResult::Blocked) | Err(_) => self.leave_to_writer(),
                 Ok(OutboxWriteResult::Snapshot(leaving)) => {
                     self.outbox.borrow_mut().resume(Bytes::new(), leaving);
@@ -119,8 +115,8 @@ impl QuorumConnection {
     }
 }
 
-/// Reads and writes until the link ends. `unread` was read already, and `first` is what a learner began with; a leader says nothing
-/// before it is spoken to.
+/// Reads and writes until the link closes. `unread` holds bytes that are already buffered. `first` is a learner's first packet,
+/// or `None` on a link to the leader, which never sends first.
 pub(crate) async fn live(
     quorum: Rc<QuorumTransport>,
     peer: NodeId,
@@ -133,9 +129,9 @@ pub(crate) async fn live(
         why = write(&quorum, peer, &link) => why,
     };
     if why.kind() == ErrorKind::InvalidData {
-        warn!(%peer, %why, "a link is closed");
+        warn!(%peer, %why, "closing quorum link: invalid data");
     } else {
-        info!(%peer, %why, "a link has ended");
+        info!(%peer, %why, "quorum link closed");
     }
     quorum.on_end(peer, link.id, LinkLoss::Lost);
 }
@@ -151,7 +147,7 @@ async fn write(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) 
     }
 }
 
-/// Writes until nothing waits.
+/// Writes until the outbox is empty.
 async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) -> io::Result<()> {
     loop {
         let written = link.outbox.borrow_mut().write(&link.stream)?;
@@ -167,7 +163,7 @@ async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnecti
                     let (to, connection, delivered) = (peer, link.id, ended.is_none());
                     quorum.inbox.put(PeerEvent::SnapshotSent { to, connection, delivered });
                     if let Some(Err(why)) = ended {
-                        // The peer waits for the rest of a snapshot that does not come.
+                        // Close the link, or the peer would keep waiting for the rest of the snapshot.
                         return Err(io::Error::other(why));
                     }
                 }
@@ -192,7 +188,7 @@ async fn read(
         while is_from_learner && is_uplink_congested(quorum) {
             tokio::time::sleep(UPLINK_POLL_INTERVAL).await;
         }
-        // All packets of one read are handed over together.
+        // Deliver all packets from one read as a batch.
         let (had, mut snapshot) = (buffer.len(), None);
         messages.reserve(had.min(READ_BYTES) / PACKET_BYTES_USUAL);
         while snapshot.is_none() {
@@ -219,7 +215,7 @@ async fn read(
             quorum.inbox.put(PeerEvent::Said { peer, link, connection, messages, also, room });
         }
         if let Some(position) = snapshot {
-            debug!(%peer, "a snapshot arrives");
+            debug!(%peer, "receiving snapshot");
             if let Err(error) = incoming_snapshot::receive(quorum, (peer, link.id), position, &link.stream, &mut buffer).await {
                 return error;
             }
@@ -236,15 +232,15 @@ fn is_uplink_congested(quorum: &QuorumTransport) -> bool {
     quorum.links.borrow().values().any(|handle| handle.outgoing && handle.link.unread() > UPLINK_BYTES_HIGH)
 }
 
-/// Whether what a leader wants logged could be applied here. A transaction that could not would stop this server for good once it was
-/// committed, so it is not even taken into the log.
+/// Checks that a transaction from the leader can be decoded before it is logged. Once committed, an undecodable one would stop
+/// this server permanently.
 fn check(packet: &Packet, is_changed_by_log: bool) -> Result<(), String> {
     match packet {
         Packet::Proposal { entry } | Packet::Inform { entry } => {
             txn::decode(&entry.data).map_err(|malformed| malformed.to_string())?;
-            // A server that cannot parse a list of servers cannot compute quorums from it.
+            // A server that cannot parse a membership cannot compute its quorums.
             let read = if is_changed_by_log { list_in(&entry.data).map(drop) } else { Ok(()) };
-            read.map_err(|why| format!("its list of servers cannot be read: {why}"))
+            read.map_err(|why| format!("invalid membership in transaction: {why}"))
         }
         _ => Ok(()),
     }

@@ -1,4 +1,4 @@
-//! Connections that learners open to the quorum port, and observers to theirs.
+//! Accepts learners on the quorum port and observers on the observer master port.
 
 use super::socket::{SocketWithCutSwitch, fill};
 use super::{FIRST_PACKET, QuorumTransport, UNKNOWN_MAX};
@@ -17,15 +17,15 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 use zookeeper_wire::quorum::{PROTOCOL_VERSION, PacketExtras, decode};
 
-/// The longest data of a first packet: a LearnerInfo has 20 bytes.
+/// Maximum payload of the first packet. A `LearnerInfo` has 20 bytes.
 const FIRST_LENGTH_MAX: usize = 1 << 10;
 
 /// The port on which a peer connected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum PortKind {
-    /// The one for the learners of a leader.
+    /// A leader's port for its learners.
     Quorum,
-    /// The one for the observers of a follower.
+    /// A follower's port for its observers.
     Observers,
 }
 
@@ -42,9 +42,9 @@ pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, d
             match known.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                    warn!(%from, "a server is not let in at the quorum port: {error}");
+                    warn!(%from, "rejected peer on the quorum port: {error}");
                 }
-                Err(error) => debug!(%from, %error, "a connection of nobody's"),
+                Err(error) => debug!(%from, %error, "quorum connection failed before the peer identified itself"),
             }
         });
     }
@@ -68,14 +68,14 @@ async fn first_packet(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: Soc
         }
     };
     if !quorum.lets_in(door, &first.packet) {
-        return Err(io::Error::new(ErrorKind::InvalidData, "a learner at the wrong port"));
+        return Err(io::Error::new(ErrorKind::InvalidData, "learner connected to the wrong port"));
     }
     match first.also {
         PacketExtras::Learner { sid: Some(sid), protocol } if sid >= 0 && protocol >= PROTOCOL_VERSION => {
             quorum.on_learner(NodeId(sid as u64), stream, unread, first.packet);
             Ok(())
         }
-        PacketExtras::Learner { .. } => Err(io::Error::new(ErrorKind::InvalidData, "a learner of a version before 3.3")),
-        _ => Err(io::Error::new(ErrorKind::InvalidData, "a first packet that is not a learner's")),
+        PacketExtras::Learner { .. } => Err(io::Error::new(ErrorKind::InvalidData, "learners older than ZooKeeper 3.3 are not supported")),
+        _ => Err(io::Error::new(ErrorKind::InvalidData, "expected LearnerInfo as the first packet")),
     }
 }

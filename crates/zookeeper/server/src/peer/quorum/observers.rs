@@ -1,7 +1,7 @@
-//! The port at which a follower serves observers (`observerMasterPort`; Java: `ObserverMaster.start`).
+//! The port on which a follower serves observers (`observerMasterPort`; Java: `ObserverMaster.start`).
 //!
-//! Like Java's, it is open only while the protocol serves observers. An observer that tries this port on the leader is refused, and moves
-//! on to the next server. A connected observer has a link like that of any learner, with the same TLS and the same login.
+//! As in Java, it is open only while the protocol serves observers. An observer that tries it on the leader is refused, and moves
+//! on to the next server. Observers use the same link, TLS and authentication as other learners.
 
 use super::QuorumTransport;
 use super::listen::{self as learners, PortKind};
@@ -18,16 +18,15 @@ use tracing::{info, warn};
 use zab::Packet;
 use zookeeper_wire::config::HostPort;
 
-/// Between two attempts to take the port.
 const TAKE_AGAIN: Duration = Duration::from_secs(1);
 
 /// The observer port. Its number is the same on all servers.
 pub(super) struct ObserverPort {
     number: u16,
-    /// On which of this server's addresses.
+    /// The local addresses to bind.
     places: Vec<HostPort>,
     everywhere: bool,
-    /// While it is open: who listens.
+    /// The listener task, while the port is open.
     task: RefCell<Option<tokio::task::AbortHandle>>,
 }
 
@@ -43,7 +42,7 @@ impl ObserverPort {
 }
 
 impl QuorumTransport {
-    /// Opens the port for observers, or closes it. Links that stand are the protocol's to close.
+    /// Opens or closes the observer port. The protocol closes established links itself.
     pub(crate) fn serve_observers(self: &Rc<QuorumTransport>, serves: bool) {
         let Some(port) = &self.observer_port else { return };
         let mut task = port.task.borrow_mut();
@@ -59,28 +58,29 @@ impl QuorumTransport {
         self.dial(peer, self.observer_port.as_ref().map(|port| port.number));
     }
 
-    /// Whether a peer that starts with this packet is at the right port. An observer at a follower's quorum port takes it for the leader.
+    /// Whether a peer with this first packet is on the correct port. An observer on a follower's quorum port has mistaken it for
+    /// the leader.
     pub(super) fn lets_in(&self, door: PortKind, first: &Packet) -> bool {
         let is_open = self.observer_port.as_ref().is_some_and(|port| port.task.borrow().is_some());
         (door == PortKind::Observers) == (is_open && matches!(first, Packet::LearnerInfo { observer: true, .. }))
     }
 }
 
-/// Takes the port and listens there. A follower that cannot have it follows all the same.
+/// Binds the port, retrying on failure, and listens. The server keeps following even if the port is unavailable.
 async fn keep_open(quorum: Rc<QuorumTransport>) {
     let Some(port) = &quorum.observer_port else { return };
     let mut has_warned = false;
     let listeners = loop {
         match take(&port.places, port.everywhere).await.and_then(listen) {
             Ok(listeners) => break listeners,
-            Err(error) if !has_warned => warn!(%error, "observers cannot reach this server until it has its observerMasterPort"),
+            Err(error) if !has_warned => warn!(%error, "failed to bind observerMasterPort, retrying: observers cannot connect yet"),
             Err(_) => {}
         }
         has_warned = true;
         sleep(TAKE_AGAIN).await;
     };
-    info!(port = port.number, "serves observers");
-    // They end with this task.
+    info!(port = port.number, "listening for observers");
+    // Dropping the set aborts the listeners together with this task.
     let mut listening = JoinSet::new();
     for listener in listeners {
         listening.spawn_local(quorum.panic_watch.task(learners::listen(quorum.clone(), listener, PortKind::Observers)));

@@ -6,16 +6,16 @@ use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use tokio::sync::mpsc;
 
-/// The most bytes that wait. A peer that lets more wait is not reading.
+/// Maximum queued bytes. A peer that exceeds this is assumed not to be reading.
 const BYTES_MAX: usize = 128 << 20;
-/// Below this, a peer may be given more of what it catches up on.
+/// Queue size at which more catch-up data may be queued.
 const DRAINED: usize = 1 << 20;
-/// Up to this many bytes are copied to stand together; larger ones stand by themselves.
+/// Maximum size of a packet that is coalesced by copying. Larger ones are queued without a copy.
 pub(super) const COPIED_MAX: usize = 4 << 10;
-/// So many pieces are written at a time.
+/// Maximum number of buffers per vectored write.
 const SLICES: usize = 32;
 
-/// A snapshot being sent: the pieces of its file, in order. It is complete if they end without an error.
+/// The chunks of a snapshot being sent. It is complete if the channel closes without an error.
 #[derive(Debug)]
 pub(crate) struct OutgoingSnapshot {
     pub(crate) pieces: mpsc::Receiver<Result<Bytes, String>>,
@@ -25,7 +25,7 @@ pub(crate) struct OutgoingSnapshot {
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     queue: VecDeque<OutboxItem>,
-    /// The queue's end, of what is small.
+    /// Coalesced small packets that follow `queue`.
     tail: BytesMut,
     bytes: usize,
 }
@@ -36,13 +36,13 @@ enum OutboxItem {
     Snapshot(OutgoingSnapshot),
 }
 
-/// The item at the head of the queue.
+/// The reason that a write stopped.
 pub(crate) enum OutboxWriteResult {
-    /// Nothing: all was written.
+    /// The queue is empty.
     All,
-    /// Bytes that the socket does not take now.
+    /// The socket would block.
     Blocked,
-    /// A snapshot, whose next piece must be waited for.
+    /// A snapshot is at the head of the queue. The caller must wait for its next chunk.
     Snapshot(OutgoingSnapshot),
 }
 
@@ -57,7 +57,7 @@ impl Outbox {
         }
     }
 
-    /// Adds something small, which `write` appends.
+    /// Lets `write` encode a small packet directly into the tail.
     pub(crate) fn append(&mut self, write: impl FnOnce(&mut BytesMut)) {
         let before = self.tail.len();
         write(&mut self.tail);
@@ -69,7 +69,7 @@ impl Outbox {
         self.queue.push_back(OutboxItem::Snapshot(leaving));
     }
 
-    /// More of the snapshot that was last taken from the beginning; `leaving` is the rest of it.
+    /// Puts `chunk` and the rest of its `snapshot` back at the head of the queue.
     pub(crate) fn resume(&mut self, piece: Bytes, leaving: OutgoingSnapshot) {
         self.bytes += piece.len();
         self.queue.push_front(OutboxItem::Snapshot(leaving));
@@ -78,7 +78,7 @@ impl Outbox {
         }
     }
 
-    /// Bytes.
+    /// Number of queued bytes.
     pub(crate) fn len(&self) -> usize {
         self.bytes
     }
@@ -91,7 +91,7 @@ impl Outbox {
         self.bytes > BYTES_MAX
     }
 
-    /// Writes what the socket takes.
+    /// Writes as much as the socket accepts.
     pub(crate) fn write(&mut self, stream: &SocketWithCutSwitch) -> io::Result<OutboxWriteResult> {
         self.seal();
         loop {

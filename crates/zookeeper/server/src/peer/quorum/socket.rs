@@ -1,4 +1,4 @@
-//! The socket of a link. `quorate dev` can cut a connection that this server opened (see [`runtime::cuts`]). Then no bytes pass over it.
+//! The socket of a link. `quorate dev` can simulate a partition on an outgoing connection, which blocks all its traffic.
 
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
@@ -7,29 +7,29 @@ use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 
-/// Room for what is read at a time.
+/// Allocation size of the read buffer.
 pub(super) const READ_BYTES: usize = 64 << 10;
-/// With less room than this, new room is made.
+/// Minimum spare capacity before the read buffer grows.
 const READ_BYTES_MIN: usize = 4 << 10;
-/// So much is decrypted at a time: a record.
+/// Maximum bytes decrypted per read: one TLS record.
 const PIECE: usize = 16 << 10;
 
-/// A socket, and its cut switch if it can be cut.
+/// A socket with an optional switch for simulated partitions.
 pub(crate) struct SocketWithCutSwitch {
-    /// There until it is dropped.
+    /// `None` only during drop.
     socket: Option<ClientOrPeerSocket>,
     way: Option<CutSwitch>,
 }
 
 impl SocketWithCutSwitch {
-    /// One that another server has opened.
+    /// Wraps an incoming connection.
     pub(crate) fn accepted(socket: ClientOrPeerSocket) -> SocketWithCutSwitch {
         SocketWithCutSwitch { socket: Some(socket), way: None }
     }
 
-    /// One that this server has opened.
+    /// Wraps an outgoing connection.
     pub(crate) fn opened(socket: ClientOrPeerSocket) -> SocketWithCutSwitch {
-        // `quorate dev`, which cuts ways, encrypts nothing.
+        // Only `quorate dev` simulates partitions, and it does not use TLS.
         let way = if let ClientOrPeerSocket::Plain(socket) = &socket { socket.peer_addr().ok().and_then(way) } else { None };
         SocketWithCutSwitch { socket: Some(socket), way }
     }
@@ -38,14 +38,12 @@ impl SocketWithCutSwitch {
         self.socket()?.peer_addr()
     }
 
-    /// Returns when there may be something to read.
     pub(crate) async fn readable(&self) -> io::Result<()> {
         self.passable().await;
         let socket = self.socket()?;
         poll_fn(|context| socket.poll_read_ready(context)).await
     }
 
-    /// Returns when something may be written.
     pub(crate) async fn writable(&self) -> io::Result<()> {
         self.passable().await;
         let socket = self.socket()?;
@@ -58,7 +56,7 @@ impl SocketWithCutSwitch {
             ClientOrPeerSocket::Plain(socket) => return socket.try_read_buf(buffer),
             socket => socket,
         };
-        // What is decrypted is copied in any case.
+        // Decrypted data has to be copied anyway.
         let mut piece = [0; PIECE];
         let room = (buffer.capacity() - buffer.len()).clamp(1, PIECE);
         let read = socket.try_read(&mut piece[..room])?;
@@ -94,9 +92,9 @@ impl Drop for SocketWithCutSwitch {
     }
 }
 
-/// Reads more; an error at the end.
+/// Reads more data into `buffer`. EOF is an error.
 pub(crate) async fn fill(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> io::Result<()> {
-    // Transactions are kept in the memory that they were read into: many share one piece of it, and little of it is lost.
+    // Transactions keep referencing the read buffer, so fill each allocation before starting a new one.
     if buffer.capacity() - buffer.len() < READ_BYTES_MIN {
         buffer.reserve(READ_BYTES);
     }

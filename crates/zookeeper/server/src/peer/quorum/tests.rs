@@ -24,9 +24,9 @@ use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 use zookeeper_wire::quorum::snapshot::signature;
 use zookeeper_wire::quorum::{SenderInfo, decode};
 
-/// What nothing in these tests takes.
+/// Timeout for any single step of a test.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// What stands for a snapshot here: it ends with this byte.
+/// The byte that terminates a fake snapshot.
 const END: u8 = 0xee;
 
 /// One server's quorum port.
@@ -34,13 +34,13 @@ struct Port {
     quorum: Rc<QuorumTransport>,
     events: mpsc::UnboundedReceiver<PeerEvent>,
     port: u16,
-    /// The snapshots that arrived.
+    /// The snapshot bytes received so far.
     arrived: Rc<RefCell<Vec<u8>>>,
 }
 
-/// Server 1 and server 2.
+/// Runs `test` with the transports of servers 1 and 2.
 fn with_two<F: Future<Output = ()>>(story: impl FnOnce(Port, Port) -> F) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     LocalSet::new().block_on(&runtime, async {
         let (one, two) = (free_port().await, free_port().await);
         let mut config = Config::new("/nowhere");
@@ -54,8 +54,8 @@ fn with_two<F: Future<Output = ()>>(story: impl FnOnce(Port, Port) -> F) {
 }
 
 async fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    listener.local_addr().expect("its address").port()
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
+    listener.local_addr().expect("get local address").port()
 }
 
 async fn open(config: &Config, id: u64, port: u16) -> Port {
@@ -74,7 +74,7 @@ async fn open(config: &Config, id: u64, port: u16) -> Port {
         PanicWatch::default(),
     );
     let place = HostPort { host: "127.0.0.1".to_owned(), port };
-    quorum.open(listen(take(&[place], false).await.expect("the port is free")).expect("nobody took it"));
+    quorum.open(listen(take(&[place], false).await.expect("bind")).expect("listen"));
     Port { quorum, events, port, arrived }
 }
 
@@ -94,7 +94,7 @@ fn receive(arrived: Rc<RefCell<Vec<u8>>>) -> IncomingSnapshot {
 
 impl Port {
     async fn event(&mut self) -> PeerEvent {
-        timeout(PATIENCE, self.events.recv()).await.expect("in time").expect("the port lives")
+        timeout(PATIENCE, self.events.recv()).await.expect("timed out waiting for an event").expect("transport is running")
     }
 
     async fn connected(&mut self) -> PeerConnectionId {
@@ -107,10 +107,10 @@ impl Port {
     async fn packets(&mut self, count: usize) -> Vec<Packet> {
         let mut packets = Vec::new();
         while packets.len() < count {
-            let PeerEvent::Said { messages, .. } = self.event().await else { panic!("nothing said") };
+            let PeerEvent::Said { messages, .. } = self.event().await else { panic!("expected messages") };
             packets.extend(messages.into_iter().map(|message| match message {
                 Message::Packet(packet) => packet,
-                Message::Notification(_) => panic!("a notification"),
+                Message::Notification(_) => panic!("unexpected notification"),
             }));
         }
         packets
@@ -128,7 +128,7 @@ fn learner_info() -> Packet {
     Packet::LearnerInfo { accepted: 0, observer: false, config_version: 0 }
 }
 
-/// A transaction that sets so many bytes.
+/// A `setData` transaction with `size` bytes of data.
 fn entry(index: u64, size: usize) -> Entry {
     let position = Position::new(1, index);
     let header = Header { session: 7, cxid: 1, position, time: 0, kind: TxnOpCode::SET_DATA };
@@ -167,11 +167,11 @@ fn packets_large_and_small_keep_their_order() {
 fn a_learner_takes_the_transactions_of_its_leader_however_long() {
     with_two(|mut one, mut two| async move {
         let (_, there) = join(&mut one, &mut two).await;
-        // The end of a session with ephemeral nodes beyond jute.maxbuffer and its extra size.
+        // A close-session transaction with many ephemeral nodes can exceed jute.maxbuffer plus its extra size.
         let packets = [Packet::Proposal { entry: entry(1, 5 << 20) }, Packet::Inform { entry: entry(2, 5 << 20) }];
         two.say(1, &packets);
         assert_eq!(one.packets(2).await, packets);
-        // A leader takes no such thing from a learner.
+        // The leader rejects an oversized packet from a learner.
         one.say(2, &packets[..1]);
         loop {
             match two.event().await {
@@ -192,10 +192,10 @@ fn a_snapshot_takes_its_place_among_the_packets() {
         two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position }, OutgoingSnapshot { pieces });
         two.say(1, &[Packet::NewLeader { epoch: 1 }]);
         for _ in 0..50 {
-            feed.send(Ok(Bytes::from(vec![7; 100_000]))).await.expect("it is being sent");
+            feed.send(Ok(Bytes::from(vec![7; 100_000]))).await.expect("send chunk");
         }
-        feed.send(Ok(Bytes::from_static(&[7, END]))).await.expect("it is being sent");
-        feed.send(Ok(signature())).await.expect("it is being sent");
+        feed.send(Ok(Bytes::from_static(&[7, END]))).await.expect("send chunk");
+        feed.send(Ok(signature())).await.expect("send signature");
         drop(feed);
         let PeerEvent::SnapshotArrived { message, .. } = one.event().await else { panic!("no snapshot") };
         assert_eq!(message, Message::Packet(Packet::Snapshot { position }));
@@ -213,7 +213,7 @@ fn a_snapshot_that_takes_long_is_heard_of_while_it_comes() {
         let position = Position::new(1, 5);
         two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position }, OutgoingSnapshot { pieces });
         two.quorum.flush();
-        // Until this is heard there is always more to come.
+        // Keep sending chunks until progress is reported.
         let feeding = spawn_local(async move {
             while feed.send(Ok(Bytes::from_static(&[7; 10]))).await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -231,7 +231,7 @@ fn a_snapshot_that_cannot_be_read_ends_the_link() {
         let (feed, pieces) = mpsc::channel(1);
         two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position: Position::new(1, 5) }, OutgoingSnapshot { pieces });
         two.quorum.flush();
-        feed.send(Err("it is damaged".to_owned())).await.expect("it is being sent");
+        feed.send(Err("corrupt snapshot".to_owned())).await.expect("send error");
         assert!(matches!(two.event().await, PeerEvent::SnapshotSent { delivered: false, .. }));
         assert!(matches!(two.event().await, PeerEvent::Ended { how: LinkLoss::Lost, .. }));
         assert!(matches!(one.event().await, PeerEvent::Ended { how: LinkLoss::Lost, .. }));
@@ -241,9 +241,9 @@ fn a_snapshot_that_cannot_be_read_ends_the_link() {
 #[test]
 fn a_learner_that_does_not_read_is_given_up() {
     with_two(|_, mut two| async move {
-        let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("the port is open");
+        let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
         let speaker = SenderInfo { sid: 1, configuration: Bytes::new() };
-        stream.write_all(&speaker.encode(&learner_info())).await.expect("it stands");
+        stream.write_all(&speaker.encode(&learner_info())).await.expect("write to socket");
         two.connected().await;
         two.packets(1).await;
         let proposal = Packet::Proposal { entry: entry(1, 1 << 20) };
@@ -272,17 +272,17 @@ fn a_learner_that_reads_again_is_drained() {
     });
 }
 
-/// The socket may take at once all that was waited for.
+/// A single flush may empty the outbox without the writer task.
 #[test]
 fn a_learner_that_takes_all_at_once_is_drained() {
     with_two(|mut one, mut two| async move {
         join(&mut one, &mut two).await;
-        // The first make the kernel give the connection larger buffers.
+        // The first round makes the kernel grow the socket buffers.
         for count in [20, 1, 1, 1] {
             for _ in 0..count {
                 two.quorum.send(NodeId(1), &Packet::Proposal { entry: entry(1, 1 << 20) });
             }
-            assert!(!two.quorum.is_drained(NodeId(1)), "nothing has left yet");
+            assert!(!two.quorum.is_drained(NodeId(1)), "nothing is flushed yet");
             two.quorum.flush();
             assert_eq!(one.packets(count).await.len(), count);
             assert!(matches!(two.event().await, PeerEvent::Drained { peer: NodeId(1), .. }));
@@ -296,9 +296,9 @@ fn whoever_does_not_begin_as_a_learner_is_let_go() {
         let speaker = SenderInfo { sid: 1, configuration: Bytes::new() };
         let firsts = [speaker.encode(&Packet::UpToDate), Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")];
         for first in firsts {
-            let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("the port is open");
-            stream.write_all(&first).await.expect("it stands");
-            let read = timeout(PATIENCE, stream.read(&mut [0; 1])).await.expect("in time");
+            let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
+            stream.write_all(&first).await.expect("write to socket");
+            let read = timeout(PATIENCE, stream.read(&mut [0; 1])).await.expect("read timed out");
             assert!(matches!(read, Ok(0) | Err(_)));
         }
         assert!(two.events.try_recv().is_err());
@@ -309,8 +309,8 @@ fn whoever_does_not_begin_as_a_learner_is_let_go() {
 fn a_learner_that_is_on_no_list_yet_is_let_in() {
     with_two(|_, mut two| async move {
         let newcomer = SenderInfo { sid: 9, configuration: Bytes::new() };
-        let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("the port is open");
-        stream.write_all(&newcomer.encode(&learner_info())).await.expect("it stands");
+        let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
+        stream.write_all(&newcomer.encode(&learner_info())).await.expect("write to socket");
         assert!(matches!(two.event().await, PeerEvent::Connected { peer: NodeId(9), .. }));
     });
 }
@@ -321,8 +321,8 @@ fn a_second_connection_takes_the_place_of_the_first() {
         let speaker = SenderInfo { sid: 1, configuration: Bytes::new() };
         let mut streams = Vec::new();
         for _ in 0..2 {
-            let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("the port is open");
-            stream.write_all(&speaker.encode(&learner_info())).await.expect("it stands");
+            let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
+            stream.write_all(&speaker.encode(&learner_info())).await.expect("write to socket");
             two.connected().await;
             two.packets(1).await;
             streams.push(stream);
@@ -330,13 +330,13 @@ fn a_second_connection_takes_the_place_of_the_first() {
         two.say(1, &[Packet::LeaderInfo { epoch: 3 }]);
         let mut buffer = BytesMut::new();
         let packet = loop {
-            if let Some(received) = decode(&mut buffer, 1 << 20).expect("a packet") {
+            if let Some(received) = decode(&mut buffer, 1 << 20).expect("decode packet") {
                 break received.packet;
             }
-            assert!(streams[1].read_buf(&mut buffer).await.expect("it stands") > 0);
+            assert!(streams[1].read_buf(&mut buffer).await.expect("read from socket") > 0);
         };
         assert_eq!(packet, Packet::LeaderInfo { epoch: 3 });
-        assert_eq!(streams[0].read(&mut [0; 1]).await.expect("an end"), 0);
+        assert_eq!(streams[0].read(&mut [0; 1]).await.expect("read EOF"), 0);
     });
 }
 
