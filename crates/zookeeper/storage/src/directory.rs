@@ -1,35 +1,34 @@
-//! The file names in a server's folders.
+//! File names and helpers for a server's directories.
 
 use std::io;
 use storage::{Disk, DiskOperation, Fault, File, fault, list_dir};
 
-/// Where snapshots, epochs and logs are, below dataDir and dataLogDir: the version is the files' format.
+/// The subdirectory of dataDir and dataLogDir that contains snapshots, epochs and logs. It is named after the file format
+/// version.
 pub(crate) const FOLDER: &str = "version-2";
 
-/// Held by the process that has the folder open. Java knows nothing of it.
+/// Locked by the process that has the directory open. Java ignores it.
 pub(crate) const LOCK: &str = "quorate.lock";
 
-/// The journal.
 pub(crate) const JOURNAL: &str = "quorate.journal";
 
-/// Says in which epoch a server that stands alone is among itself.
+/// Stores the epoch that a standalone server uses exclusively.
 pub(crate) const ALONE: &str = "quorate.alone";
 
-/// Ours, and unfinished: neither Java nor a start of ours takes such a file for anything. (Java's own unfinished files are called
-/// `snapshot.<zxid>.tmp`, which Java itself would read as snapshots.)
+/// Prefix and suffix of temporary files, which neither Java nor Quorate loads. Java's own scheme, `snapshot.<zxid>.tmp`, is
+/// unsuitable because Java would read such files as snapshots.
 const UNFINISHED: (&str, &str) = ("quorate-", ".tmp");
 
-/// The path of something in [`FOLDER`].
+/// The path of `name` in [`VERSION_DIR`].
 pub(crate) fn path(name: &str) -> String {
     format!("{FOLDER}/{name}")
 }
 
-/// The path of an unfinished file.
 pub(crate) fn unfinished(what: &str) -> String {
     path(&format!("{}{what}{}", UNFINISHED.0, UNFINISHED.1))
 }
 
-/// Removes what is left of unfinished files.
+/// Removes leftover temporary files.
 pub(crate) fn remove_unfinished(disk: &Disk) -> Result<(), Fault> {
     for name in list_dir(disk, FOLDER)?.unwrap_or_default() {
         if name.starts_with(UNFINISHED.0) && name.ends_with(UNFINISHED.1) {
@@ -49,7 +48,7 @@ pub(crate) fn snapshot_path(zxid: u64) -> String {
     path(&format!("snapshot.{zxid:x}"))
 }
 
-/// The zxid in a log file's name.
+/// Parses the zxid from a log file name.
 pub(crate) fn log_zxid(name: &str) -> Option<u64> {
     hex(name.strip_prefix("log.")?)
 }
@@ -57,7 +56,7 @@ pub(crate) fn log_zxid(name: &str) -> Option<u64> {
 /// The compression of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum SnapshotCompression {
-    /// Not at all.
+    /// Uncompressed.
     Plain,
     /// `.gz`
     Gzip,
@@ -65,7 +64,7 @@ pub(crate) enum SnapshotCompression {
     Snappy,
 }
 
-/// The zxid in a snapshot's name, and how it is packed.
+/// Parses the zxid and compression from a snapshot file name.
 pub(crate) fn snapshot_zxid(name: &str) -> Option<(u64, SnapshotCompression)> {
     let rest = name.strip_prefix("snapshot.")?;
     let (digits, packing) = match rest.split_once('.') {
@@ -78,12 +77,13 @@ pub(crate) fn snapshot_zxid(name: &str) -> Option<(u64, SnapshotCompression)> {
 }
 
 fn hex(digits: &str) -> Option<u64> {
-    // A sign, which the parser would take, is none of a zxid.
+    // `from_str_radix` accepts a sign, which is not valid in a zxid.
     let plain = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
     plain.then(|| u64::from_str_radix(digits, 16).ok())?
 }
 
-/// ZooKeeper's manual has operators move a running server's files away before they restore a snapshot. Some move [`FOLDER`] with them.
+/// Recreates [`VERSION_DIR`] if necessary. ZooKeeper's restore procedure has operators move a running server's files away, and
+/// some move the whole directory.
 pub(crate) fn make_if_gone(disk: &Disk) -> Result<(), Fault> {
     if list_dir(disk, FOLDER)?.is_some() {
         return Ok(());
@@ -91,23 +91,22 @@ pub(crate) fn make_if_gone(disk: &Disk) -> Result<(), Fault> {
     make(disk)
 }
 
-/// Makes [`FOLDER`], durably.
+/// Durably creates [`VERSION_DIR`].
 pub(crate) fn make(disk: &Disk) -> Result<(), Fault> {
     disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
     disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))
 }
 
-/// Removes a file.
 pub(crate) fn remove(disk: &Disk, path: &str) -> Result<(), Fault> {
     disk.remove(path).map_err(fault(disk, DiskOperation::Remove, path))
 }
 
-/// Makes what was created, renamed and removed in [`FOLDER`] durable.
+/// Makes earlier creates, renames and removes in [`VERSION_DIR`] durable.
 pub(crate) fn sync_folder(disk: &Disk) -> Result<(), Fault> {
     disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))
 }
 
-/// Creates a file in place of one of that name, if there is one.
+/// Creates an empty file, replacing any existing one.
 pub(crate) fn create_anew(disk: &Disk, path: &str) -> Result<File, Fault> {
     match disk.remove(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(fault(disk, DiskOperation::Remove, path)(error)),
@@ -116,7 +115,7 @@ pub(crate) fn create_anew(disk: &Disk, path: &str) -> Result<File, Fault> {
     disk.create(path).map_err(fault(disk, DiskOperation::Create, path))
 }
 
-/// What a file of at most `most` bytes holds; `None` if there is no such file.
+/// Reads up to `bytes_max` bytes of a file. Returns `None` if it does not exist.
 pub(crate) fn read_small(disk: &Disk, path: &str, most: usize) -> Result<Option<Vec<u8>>, Fault> {
     let file = match disk.open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

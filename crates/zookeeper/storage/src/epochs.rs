@@ -1,17 +1,19 @@
-//! The two epochs of a server, each in a file of its own.
+//! A server's epoch files.
 //!
 //! ```text
-//!   acceptedEpoch       the highest epoch that this server agreed to take part in: durable before it says so (ACKEPOCH)
-//!   currentEpoch        the epoch whose leader shaped its history: durable before it says so (ACK of NEWLEADER), and after that
-//!                       history itself (ZOOKEEPER-3911)
-//!   currentEpoch.tmp    the epoch of entries that may be here before currentEpoch says so
+//!   acceptedEpoch       the highest accepted epoch; durable before ACKEPOCH is sent
+//!   currentEpoch        the epoch of the last leader synchronized with; durable before NEWLEADER is acknowledged, but only after
+//!                       the leader's history is durable (ZOOKEEPER-3911)
+//!   currentEpoch.tmp    a pending epoch, whose entries may be logged before currentEpoch is updated
 //! ```
 //!
-//! Each holds a decimal number and nothing else, and is replaced as a whole: another file, synced, renamed, its folder synced. (So is
-//! currentEpoch.tmp itself, which Java writes in place: it may be needed at any moment.) Java refuses a server whose last transaction is of a later epoch than currentEpoch, unless currentEpoch.tmp tells of it
-//! (QuorumPeer.loadDataBase). A learner may well get transactions of the new epoch before NEWLEADER, so currentEpoch.tmp is made
-//! durable before the first of them goes into the log. A crash in between then leaves a folder that Java and Quorate complete: who
-//! has a transaction of an epoch has all that came before it, the epoch's whole initial history among it.
+//! Each file contains a decimal number and is replaced atomically: write a temporary file, sync, rename, sync the directory. This
+//! includes currentEpoch.tmp, which Java writes in place, because recovery may depend on it at any point.
+//!
+//! Java refuses to start if the last transaction's epoch is greater than currentEpoch, unless currentEpoch.tmp covers it
+//! (QuorumPeer.loadDataBase). A learner can receive transactions of the new epoch before NEWLEADER, so currentEpoch.tmp is made
+//! durable before the first one is logged. After a crash, both Java and Quorate complete the update. This is safe because a
+//! server that has a transaction also has all earlier ones, including the epoch's entire initial history.
 
 use crate::directory::{create_anew, path, read_small, remove, sync_folder, unfinished};
 use crate::error::OpenError;
@@ -22,19 +24,19 @@ const ACCEPTED: &str = "acceptedEpoch";
 const CURRENT: &str = "currentEpoch";
 const ANNOUNCED: &str = "currentEpoch.tmp";
 
-/// The epochs as they are on the disk.
+/// The persisted epochs.
 pub(crate) struct Epochs {
     disk: Disk,
     accepted: u64,
     current: u64,
-    /// What currentEpoch.tmp says, if it is there.
+    /// The value of currentEpoch.tmp, if it exists.
     announced: Option<u64>,
 }
 
 impl Epochs {
-    /// Reads the files, creates those that are missing from the epoch of the last transaction held, and completes an update that a
-    /// crash interrupted (QuorumPeer.loadDataBase). A server that stands `alone` goes by its log: Java's neither reads these files then
-    /// nor writes them, and its zxids may have counted on beyond what they say.
+    /// Reads the epoch files, creates missing ones from `last`, the epoch of the last transaction, and completes an interrupted
+    /// update (QuorumPeer.loadDataBase). In `standalone` mode the log takes precedence: standalone Java servers neither read nor
+    /// write these files, so their zxids may have advanced past them.
     pub(crate) fn open(disk: &Disk, last: u64, alone: bool) -> Result<Epochs, OpenError> {
         let (mut accepted, mut current) = (read(disk, ACCEPTED)?, read(disk, CURRENT)?);
         if alone {
@@ -44,7 +46,7 @@ impl Epochs {
         let mut found = current.unwrap_or(last);
         let announced = read(disk, ANNOUNCED)?;
         if last > found && announced.is_some_and(|announced| announced >= last) {
-            // The epoch of what is here, not that of what may have been about to follow: that did not make it.
+            // Use the last logged epoch. The pending epoch may be higher, but none of its entries were persisted.
             found = last;
         }
         let agreed = accepted.unwrap_or(if alone { found } else { last });
@@ -62,17 +64,16 @@ impl Epochs {
         Ok(epochs)
     }
 
-    /// The epochs as a promise.
     pub(crate) fn promise(&self) -> Promise {
         Promise { epoch: self.accepted, current: self.current, ..Promise::default() }
     }
 
-    /// What currentEpoch says.
+    /// The value of currentEpoch.
     pub(crate) fn current(&self) -> u64 {
         self.current
     }
 
-    /// Entries of this epoch are here, durably, and with them all that its leader began with: it may be the current one.
+    /// Makes `epoch` current. The epoch's initial history must already be durable.
     pub(crate) fn complete(&mut self, epoch: u64) -> Result<(), Fault> {
         self.replace(CURRENT, epoch)?;
         self.current = epoch;
@@ -82,7 +83,7 @@ impl Epochs {
         Ok(())
     }
 
-    /// Entries of this epoch are about to be written.
+    /// Records `epoch` in currentEpoch.tmp. Must be called before its entries are written.
     pub(crate) fn announce(&mut self, epoch: u64) -> Result<(), Fault> {
         if epoch > self.current && self.announced != Some(epoch) {
             self.replace(ANNOUNCED, epoch)?;
@@ -91,17 +92,17 @@ impl Epochs {
         Ok(())
     }
 
-    /// Makes a promise durable. The entries are already, the last of which is of epoch `last`.
+    /// Persists `hard_state`. The entries must already be durable; `last` is the epoch of the last one.
     pub(crate) fn keep(&mut self, promise: &Promise, last: u64) -> Result<(), Fault> {
         if promise.epoch != self.accepted {
             self.replace(ACCEPTED, promise.epoch)?;
             self.accepted = promise.epoch;
         }
-        // What the disk says may be ahead of what was promised, if it was completed here.
+        // The file may be ahead of the hard state if storage advanced the epoch itself.
         if promise.current <= self.current {
             return Ok(());
         }
-        // This uses up what was announced of later entries, so they count, too.
+        // This removes currentEpoch.tmp, so currentEpoch must also cover the last entry.
         self.complete(promise.current.max(last))
     }
 
@@ -121,7 +122,7 @@ fn read(disk: &Disk, name: &str) -> Result<Option<u64>, OpenError> {
     number(&bytes).map(Some).ok_or_else(|| OpenError::NotANumber { file: disk.describe(&path) })
 }
 
-/// The number on the first line. Java writes −1 where it found nothing and nobody said that it may.
+/// Parses the number on the first line. −1, which Java writes for an untrusted empty database, maps to 0.
 pub(crate) fn number(bytes: &[u8]) -> Option<u64> {
     let number: i64 = std::str::from_utf8(bytes).ok()?.lines().next()?.trim().parse().ok()?;
     u64::try_from(number).ok().or_else(|| (number == -1).then_some(0))

@@ -5,58 +5,59 @@ use consensus::Position;
 use std::fmt;
 use storage::Fault;
 
-/// Why a server's folders cannot be used.
+/// An error from opening a server's directories.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The disk failed.
+    /// A disk operation failed.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// Another process has it.
+    /// Another process holds the directory lock.
     #[error("{folder} is in use by another process")]
     InUse {
-        /// The folder.
+        /// The directory's path.
         folder: String,
     },
-    /// Another system's data.
-    #[error("{folder} holds the data of {owner}, not of a ZooKeeper server")]
+    /// The directory contains another system's data.
+    #[error("{folder} contains the data of {owner}, not of a ZooKeeper server")]
     Foreign {
-        /// The folder.
+        /// The directory's path.
         folder: String,
         /// The other system.
         owner: &'static str,
     },
-    /// The folders of log and snapshots are mixed up (ZOOKEEPER-2967).
-    #[error("{file} does not belong there: are dataDir and dataLogDir what they were?")]
+    /// A log file is in dataDir, or a snapshot is in dataLogDir (ZOOKEEPER-2967).
+    #[error("{file} is in the wrong directory: check whether dataDir and dataLogDir were changed or swapped")]
     Misplaced {
-        /// What is in the wrong folder.
+        /// The misplaced file.
         file: String,
     },
-    /// The folder of the log is empty, and that of the snapshots is not.
+    /// dataLogDir is empty, but dataDir contains snapshots.
     #[error(
-        "{folder} is empty, but {data} has been in use: is the disk of the log there? What it held may be nowhere else. \
-         If it is lost for good, or the snapshots came here alone, make the folder {made} and start again"
+        "dataLogDir {folder} is empty, but dataDir {data} contains snapshots: check that the transaction log disk is \
+         mounted, because it may hold the only copy of some transactions. If the log is permanently lost, or only the \
+         snapshots were copied here, create the directory {made} and restart"
     )]
     LogGone {
-        /// The folder of the log.
+        /// The transaction log directory.
         folder: String,
-        /// The folder of the snapshots.
+        /// The snapshot directory.
         data: String,
-        /// What says that nothing is missed.
+        /// The directory that the operator can create to start anyway.
         made: String,
     },
-    /// The log cannot be used.
+    /// Transaction log recovery failed.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The snapshots that would be needed cannot be used.
+    /// A required snapshot is unreadable.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
     /// There is a log, but no snapshot.
     #[error(
-        "{folder} holds a log but no snapshot: something is missing. If it was written by a ZooKeeper before 3.5.3, start once \
-         with snapshot.trust.empty=true"
+        "{folder} has a transaction log but no snapshot, so data may be missing. If it was written by ZooKeeper before \
+         3.5.3, start once with snapshot.trust.empty=true"
     )]
     NoSnapshot {
-        /// The folder.
+        /// The snapshot directory.
         folder: String,
     },
     /// `snapshot.trust.empty` is set, but the directory had a snapshot before.
@@ -70,102 +71,102 @@ pub enum OpenError {
         /// The file that permits one start.
         marker: String,
     },
-    /// A file that should hold a number does not.
-    #[error("{file} holds no number")]
+    /// `myid` or an epoch file is malformed.
+    #[error("{file} does not contain a valid number")]
     NotANumber {
-        /// The file.
+        /// The file's path.
         file: String,
     },
-    /// The epochs do not fit each other and the log.
+    /// The epoch files are inconsistent with each other or with the log.
     #[error(
-        "the epochs do not fit: the last transaction is of epoch {last}, currentEpoch is {current}, acceptedEpoch is {accepted}"
+        "inconsistent epochs: the last transaction has epoch {last}, currentEpoch is {current}, acceptedEpoch is {accepted}"
     )]
     Epochs {
-        /// The last transaction's.
+        /// The epoch of the last transaction.
         last: u64,
-        /// What `currentEpoch` says.
+        /// The value of `currentEpoch`.
         current: u64,
-        /// What `acceptedEpoch` says.
+        /// The value of `acceptedEpoch`.
         accepted: u64,
     },
 }
 
-/// Why a log cannot be used.
+/// An error from transaction log recovery.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The disk failed.
+    /// A disk operation failed.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// Something that had been synced, or may have been, is not there any more. Nothing was changed.
-    #[error("{file} is damaged at byte {offset}: what was durable there cannot be read any more; the log was left as it is")]
+    /// Data that may have been synced is unreadable. The log was not modified.
+    #[error("{file} is corrupt at byte {offset}: synced data is unreadable; the log was not modified")]
     Damaged {
-        /// The file.
+        /// The log file's path.
         file: String,
-        /// Where the damage begins.
+        /// Offset at which the corruption starts.
         offset: u64,
     },
-    /// Transactions are not there (any more), and no snapshot that can be read holds them. Nothing was changed.
-    #[error("transactions are missing between {before} and {after}, which is in {file}; the log was left as it is")]
+    /// The log has a gap that no valid snapshot covers. The log was not modified.
+    #[error("{file}: transactions are missing between {before} and {after}; the log was not modified")]
     Missing {
-        /// The file.
+        /// The log file that contains `after`.
         file: String,
-        /// The last transaction before the gap, be it in the log or in the newest snapshot.
+        /// The last transaction before the gap, in the log or the newest snapshot.
         before: Position,
-        /// The first behind it.
+        /// The first transaction after the gap.
         after: Position,
     },
-    /// A file of a later ZooKeeper's, or of a later Quorate's. Nothing was changed.
-    #[error("{file} is a log of version {version}, and this Quorate reads version 2; the log was left as it is")]
+    /// A file was written by a newer ZooKeeper or Quorate release. The log was not modified.
+    #[error("{file} has log format version {version}, but only version 2 is supported; the log was not modified")]
     Version {
-        /// The file.
+        /// The log file's path.
         file: String,
-        /// What its head says.
+        /// The version in the file header.
         version: i32,
     },
-    /// A transaction is whole, but does not follow from those before it. Nothing was changed.
-    #[error("{file}: the transaction at byte {offset} does not follow from those before it; the log was left as it is")]
+    /// A transaction has a valid checksum but is inconsistent with earlier ones. The log was not modified.
+    #[error("{file}: the transaction at byte {offset} is inconsistent with earlier transactions; the log was not modified")]
     Inconsistent {
-        /// The file.
+        /// The log file's path.
         file: String,
-        /// Where it is.
+        /// The transaction's offset.
         offset: u64,
     },
 }
 
-/// An unexpected but harmless finding.
+/// A non-fatal anomaly found during recovery.
 #[derive(Debug)]
 pub enum Warning {
     /// `snapshot.trust.empty` took effect.
     MissingSnapshotTrusted,
     /// `snapshot.trust.empty` is set, but was not needed.
     TrustEmptyUnused,
-    /// A snapshot that cannot be read was passed over: older ones and the log hold everything that it held.
+    /// An unreadable snapshot was skipped, because an older snapshot and the log cover it.
     SnapshotSkipped(SnapshotError),
-    /// A snapshot that cannot be read was removed: a leader began to send it, and this server never said that it has it.
+    /// A partially received snapshot was removed. This server never acknowledged it to the leader.
     SnapshotRemoved(SnapshotError),
-    /// A file of the log that cannot be read was passed over: the newest snapshot holds everything that it held.
+    /// An unreadable log file was skipped, because the newest snapshot covers it.
     LogSkipped(LogError),
-    /// The last file of the log was removed, which was empty: a crash came before its first transaction.
+    /// The last log file was removed, because a crash left it empty.
     LogRemoved {
-        /// The file.
+        /// The log file's path.
         file: String,
     },
-    /// The last file of the log was set aside, in which no transaction was whole: a crash came while the first one was written, or it was damaged.
+    /// The last log file was set aside, because its first transaction is torn or corrupt and it has no valid one.
     LogSetAside {
-        /// The file.
+        /// The log file's original path.
         file: String,
-        /// How much stood in it.
+        /// Number of bytes after the file header.
         bytes: u64,
-        /// Where that is.
+        /// The directory that the file was moved to.
         folder: String,
     },
-    /// What stood behind the last whole transaction was cut off: a crash came while it was written.
+    /// A torn write after the last valid transaction was truncated.
     LogCut {
-        /// The file.
+        /// The log file's path.
         file: String,
-        /// Where the last whole transaction ends.
+        /// End offset of the last valid transaction.
         offset: u64,
-        /// How much stood behind it.
+        /// Number of bytes truncated.
         bytes: u64,
     },
 }
@@ -177,17 +178,17 @@ impl fmt::Display for Warning {
                 "snapshot.trust.empty=true: found no snapshot, and assumed that the transaction log is complete. Remove the setting now",
             ),
             Warning::TrustEmptyUnused => f.write_str("snapshot.trust.empty=true is not needed, and can hide lost snapshots: remove it"),
-            Warning::SnapshotSkipped(why) => write!(f, "passed over a snapshot: {why}"),
-            Warning::SnapshotRemoved(why) => write!(f, "removed a leader's snapshot that had not come whole: {why}"),
+            Warning::SnapshotSkipped(why) => write!(f, "skipped an unreadable snapshot: {why}"),
+            Warning::SnapshotRemoved(why) => write!(f, "removed a partially received snapshot: {why}"),
             Warning::LogSkipped(why) => {
-                write!(f, "passed over an old file of the log, whose transactions are in a snapshot: {why}")
+                write!(f, "skipped an old log file that a snapshot covers: {why}")
             }
-            Warning::LogRemoved { file } => write!(f, "removed {file}, which was empty"),
+            Warning::LogRemoved { file } => write!(f, "removed empty log file {file}"),
             Warning::LogSetAside { file, bytes, folder } => {
-                write!(f, "moved {file} to {folder}: there were {bytes} bytes in it, and no transaction that was written whole")
+                write!(f, "moved {file} to {folder}: its {bytes} bytes contain no complete transaction")
             }
             Warning::LogCut { file, offset, bytes } => {
-                write!(f, "cut {bytes} bytes off {file} behind byte {offset}: a transaction that was not written whole")
+                write!(f, "truncated {bytes} bytes of an incomplete transaction from {file} at byte {offset}")
             }
         }
     }

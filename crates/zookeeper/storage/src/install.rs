@@ -5,26 +5,26 @@ use bytes::Bytes;
 use consensus::{Entry, RestoreError, StateMachine};
 use storage::Fault;
 
-/// Why a leader's snapshot cannot be installed.
+/// An error from [`merge`].
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError<E> {
-    /// The disk failed.
+    /// A disk operation failed.
     #[error(transparent)]
     Fault(#[from] Fault),
     /// The snapshot cannot be read back.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// The snapshot cannot be understood.
+    /// The snapshot is malformed.
     #[error(transparent)]
     Restore(#[from] RestoreError),
-    /// An entry cannot be understood.
+    /// An entry could not be decoded.
     #[error("{0}")]
     Entry(E),
 }
 
-/// Makes a machine of a leader's snapshot, applies the entries that followed, and writes the result as a new snapshot at the last
-/// of them: what [`crate::Log::install`] is to put into force. `restore` makes a machine of a snapshot's pieces, `apply` decodes an
-/// entry and applies it. May take long; needs nothing of the log.
+/// Restores a state machine from a leader's snapshot, applies `entries`, and writes the result as a new snapshot for
+/// [`crate::Log::install`]. `restore` builds the state machine from snapshot chunks; `apply` decodes and applies an entry. May be
+/// slow, but does not need access to the log.
 pub fn merge<M: StateMachine, E>(
     snapshots: &Snapshots,
     arrived: SyncedTemporarySnapshot,
@@ -63,7 +63,7 @@ fn read<M, E>(
         })
     });
     let machine = restore(&mut chunks);
-    // What the checksums say comes first: a machine made of wrong bytes is none, and its complaint is beside the point.
+    // Read to the end to verify the checksums. A mismatch invalidates whatever `restore` returned, including an error.
     chunks.by_ref().for_each(drop);
     match failed {
         Some(error) => Err(error.into()),

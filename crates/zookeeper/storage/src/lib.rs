@@ -1,36 +1,38 @@
-//! Reads and writes ZooKeeper's own files, so a folder can move from a Java server to Quorate and back.
+//! Reads and writes ZooKeeper's file formats, so a data directory can move from a Java server to Quorate and back.
 //!
 //! ```text
 //!   dataDir/
-//!     myid                          this server's number
-//!     initialize                    an operator says that this server may begin empty (only asked for if autocreate is off)
-//!     quorate.lock                  held by the process that has the folder open
-//!     quorate.journal, ….old        the server's last decisions, in plain text
-//!     quorate.set-aside.<hex zxid>/ what a leader's history took the place of
-//!     quorate.alone                 the epoch in which nobody but this server has written, while it stands alone
+//!     myid                          the server id
+//!     initialize                    created by the operator to allow an empty start (needed only if autocreate is off)
+//!     quorate.lock                  held by the process that has the directory open
+//!     quorate.journal, ….old        recent events
+//!     quorate.set-aside.<hex zxid>/ local data that a leader's history replaced
+//!     quorate.alone                 the epoch that this server uses exclusively in standalone mode
 //!     version-2/
-//!       snapshot.<hex zxid>         the tree after that transaction, or a little later (fuzzy)
-//!       acceptedEpoch               the highest epoch that this server agreed to take part in
-//!       currentEpoch                the epoch whose leader shaped its history
-//!       currentEpoch.tmp            what currentEpoch is about to be, if entries of that epoch are here already
-//!       quorate.servers             by which lists of servers this one goes, and went before
-//!   dataLogDir/version-2/           (dataDir/version-2 unless configured)
-//!       log.<hex zxid>              transactions from that one on
+//!       snapshot.<hex zxid>         the tree as of that transaction, or slightly later (fuzzy)
+//!       acceptedEpoch               the highest epoch that this server has accepted
+//!       currentEpoch                the epoch of the last leader that it synchronized with
+//!       currentEpoch.tmp            the pending currentEpoch, whose entries may already be in the log
+//!       quorate.servers             the current and previous memberships
+//!   dataLogDir/version-2/           (defaults to dataDir/version-2)
+//!       log.<hex zxid>              transactions starting at that zxid
 //! ```
 //!
-//! [`open`] reads all of that and gives back an [`OpenedStoreParts`], whose parts the caller distributes: its [`Log`] goes to the thread
-//! that writes, its [`LogReader`]s to the code that fetches old entries, its [`Snapshots`] to the code that takes, sends and receives snapshots. The
-//! bytes of a transaction are opaque here but for its zxid.
+//! [`open`] recovers these files and returns [`OpenedStoreParts`] for the caller to distribute: the [`Log`] to the writer thread,
+//! [`LogReader`]s to code that fetches old entries, and [`Snapshots`] to code that takes, sends and receives snapshots.
+//! Transactions are opaque to this crate, except for their zxid.
 //!
-//! The rules that hold it together:
+//! # Invariants
 //!
-//! - what [`Log::sync`] returned for is found again after any power failure, or the damage is named, as far as the format can tell
-//!   (see [`Log`]);
-//! - entries are durable before the epoch that they complete: the log is synced before `currentEpoch` is renamed into place;
-//! - a peer's snapshot comes into force together with the entries that followed it, in one order ([`merge`], [`Log::install`]):
-//!   the file, its sync, the log cut after it, rename, folder sync, old log files removed. A crash on the way leaves the old state
-//!   or the new one, never less than was acknowledged;
-//! - a log that does not reach from the newest whole snapshot to the newest of all is refused.
+//! - After [`Log::sync`] returns, earlier writes survive a power failure. Corruption is reported, within the limits of the format
+//!   (see [`Log`]).
+//! - The log is synced before `currentEpoch` is renamed into place, so an epoch's history is durable before the epoch becomes
+//!   current.
+//! - A leader's snapshot is installed together with the entries that follow it ([`merge`], [`Log::install`]), in this order:
+//!   write, sync, log truncation, rename, directory sync, removal of old log files. A crash leaves the old state or the new one,
+//!   and never
+//!   loses acknowledged data.
+//! - The log must cover the range from the newest valid snapshot to the newest snapshot, or startup fails.
 
 mod directory;
 mod epochs;

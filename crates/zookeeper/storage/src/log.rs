@@ -1,18 +1,17 @@
-//! The transaction log: files of Java's format, and the epochs that go with them.
+//! The transaction log, in Java's file format, and its epochs.
 //!
 //! ```text
-//!   log.100000001                            log.100000f43
-//!   ┌──────┬────────┬────────┬───┬───────┐   ┌──────┬────────┬────────┬───────┬──────┬─────────┐
-//!   │ head │ record │ record │ … │ zeros │   │ head │ record │ record │ zeros │ mark │ zeros … │
-//!   └──────┴────────┴────────┴───┴───────┘   └──────┴────────┴────────┴───────┴──────┴─────────┘
+//!   log.100000001                              log.100000f43
+//!   ┌────────┬────────┬────────┬───┬───────┐   ┌────────┬────────┬────────┬───────┬──────┬─────────┐
+//!   │ header │ record │ record │ … │ zeros │   │ header │ record │ record │ zeros │ mark │ zeros … │
+//!   └────────┴────────┴────────┴───┴───────┘   └────────┴────────┴────────┴───────┴──────┴─────────┘
 //! ```
 //!
-//! A file ([`record`]) is named after its first transaction. A new one begins with the first append of each process and with the first
-//! after a snapshot, as with Java; a file that was found is never appended to. What is in memory: which files there are, and a sparse
-//! index of them ([`index`]).
+//! Each file ([`record`]) is named after its first zxid. As in Java, the first append after startup or after a snapshot starts a
+//! new file; recovered files are never appended to. Only the file list and a sparse [`index`] are kept in memory.
 //!
-//! Several [`Persist`]s given to [`Log::write`] together become one write, and one [`Log::sync`] makes all that was written before it
-//! durable: first the entries, then the epochs. An append after an earlier position cuts the log there first, durably ([`truncate`]).
+//! [`Log::write`] coalesces a batch of [`Persist`]s into one write. [`Log::sync`] makes all earlier writes durable: first the
+//! entries, then the epochs. An append at an earlier position first truncates the log durably ([`truncate`]).
 
 mod appender;
 mod evidence;
@@ -42,9 +41,8 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use storage::{Disk, DiskOperation, Fault, File, fault};
 
-/// A file of the log.
 struct LogFile {
-    /// The zxid in its name.
+    /// The zxid in the file name.
     number: u64,
     file: Arc<File>,
     first: Position,
@@ -57,13 +55,13 @@ pub(crate) struct RecoveredContents {
     pub(crate) last: Position,
     pub(crate) before: Position,
     pub(crate) tail: Vec<Entry>,
-    /// What was passed over, removed or cut off.
+    /// Files that were skipped, removed or truncated.
     pub(crate) warnings: Vec<Warning>,
 }
 
-/// The log of a server, and its epochs: made for one thread that writes and syncs, by turns.
+/// A server's transaction log and epochs. A single thread alternates between writing and syncing them.
 ///
-/// After any failure, every later call fails: nobody knows what the disk holds then but a new start.
+/// After any failure all later calls fail, because the on-disk state is unknown until recovery runs.
 pub struct Log {
     disk: Disk,
     options: Options,
@@ -74,7 +72,7 @@ pub struct Log {
     index: Arc<Mutex<Index>>,
     base: Position,
     last: Position,
-    /// The newest snapshot that is known to be whole: a start may need it.
+    /// The newest snapshot known to be valid, which the next startup may need.
     whole: Position,
     /// Snapshots that cannot be read.
     pub(crate) damaged: Vec<Position>,
@@ -84,7 +82,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// Reads the log that goes with the snapshot of `snapshot`, and the epochs, which are kept beside the snapshots.
+    /// Recovers the log on `disk` relative to `snapshot`, and the epochs on `data`.
     pub(crate) fn open(
         data: &Disk,
         disk: &Disk,
@@ -114,8 +112,8 @@ impl Log {
         Ok((log, RecoveredContents { base, last, before, tail, warnings }))
     }
 
-    /// Writes these, in order. They are durable when the next [`Log::sync`] returns. An append after an earlier position cuts the
-    /// log there first, durably, and sets aside what it held beyond: see [`Log::take_set_aside`].
+    /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns. An append at an earlier position first sets
+    /// aside the later entries ([`Log::take_set_aside`]) and durably truncates the log.
     pub fn write(&mut self, batch: &[Persist]) -> Result<(), Fault> {
         self.unless_failed(|log| {
             for Persist { promise, append, .. } in batch {
@@ -138,24 +136,24 @@ impl Log {
         })
     }
 
-    /// A snapshot of this server's own is durable: the next entry begins a new file, as with Java.
+    /// Records that a local snapshot is durable and, as in Java, rolls the log: the next entry starts a new file.
     pub fn cut(&mut self, covered: &PublishedSnapshot) -> Result<(), Fault> {
         self.whole = self.whole.max(covered.position());
         self.damaged.retain(|&damaged| damaged != covered.position());
         self.unless_failed(Log::end_file)
     }
 
-    /// Puts what [`crate::merge`] made of a peer's snapshot into force: cuts the log after it, publishes the file, then removes the
-    /// old log files. Durable when it returns; a crash on the way leaves the old state or the new one.
+    /// Installs a snapshot produced by [`crate::merge`]: truncates the log after it, publishes it, and removes the old log files.
+    /// Durable on return; a crash leaves the old state or the new one.
     ///
-    /// The snapshot is known to have come of this server's own history up to `shared`. What that holds beyond is set aside first.
+    /// The snapshot is known to match the local history up to `shared`. Later local transactions are set aside first.
     pub fn install(&mut self, sealed: SyncedTemporarySnapshot, shared: Position) -> Result<PublishedSnapshot, Fault> {
-        // What was promised comes first: a start that finds the new state must not find an older promise.
+        // Sync first: recovery must not see the new state with stale epochs.
         self.sync()?;
         self.unless_failed(|log| {
             let position = sealed.position();
             log.end_file()?;
-            // What the log does not hold is in the snapshots alone.
+            // Transactions before the log's base exist only in snapshots.
             let in_log = shared > Position::ZERO && shared >= log.base;
             match log.last {
                 last if last <= shared => {}
@@ -163,37 +161,37 @@ impl Log {
                 _ => log.set_all_aside()?,
             }
             log.announce(position.epoch)?;
-            // What the leader does not have: never acknowledged by a quorum, and not to be applied on top of its snapshot.
+            // Entries that the leader lacks were never acknowledged by a quorum, and must not be replayed on top of its snapshot.
             log.truncate(position)?;
             let durable = sealed.publish()?;
-            // Of a Java server's, which may hold what was never committed: the next start would take the newest.
+            // A Java server may have left newer snapshots with uncommitted data, and recovery would pick the newest.
             log.snapshots.remove_newer(position)?;
             log.end_file()?;
             log.remove_all()?;
             log.files.clear();
-            *log.index.lock().expect("the index is sound") = Index::new(position);
+            *log.index.lock().expect("index lock poisoned") = Index::new(position);
             (log.base, log.last, log.whole) = (position, position, position);
             Ok(durable)
         })
     }
 
-    /// Makes the folder of the log anew if an operator has moved it away, so that a snapshot can be installed.
+    /// Recreates the log directory if an operator moved it away, so that a snapshot can be installed.
     pub fn make_folder_if_gone(&mut self) -> Result<(), Fault> {
         self.unless_failed(|log| directory::make_if_gone(&log.disk))
     }
 
-    /// Syncs, for an orderly end.
+    /// Syncs and closes the log.
     pub fn close(mut self) -> Result<(), Fault> {
         self.sync()?;
         self.unless_failed(Log::end_file)
     }
 
-    /// What was last promised, synced or not.
+    /// The latest hard state, which may not be synced yet.
     pub fn promise(&self) -> Promise {
         self.promise
     }
 
-    /// What the log begins after.
+    /// The position preceding the first entry.
     pub fn base(&self) -> Position {
         self.base
     }
@@ -203,14 +201,14 @@ impl Log {
         self.last
     }
 
-    /// A reader of entries, for any thread.
+    /// Returns a reader that can be used from any thread.
     pub fn reader(&self) -> LogReader {
         LogReader::new(self.disk.clone(), Arc::clone(&self.index))
     }
 
     fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, Fault>) -> Result<T, Fault> {
         if self.failed {
-            let source = io::Error::other("an earlier write or sync of it failed");
+            let source = io::Error::other("an earlier write or sync failed");
             return Err(fault(&self.disk, DiskOperation::Continue, FOLDER)(source));
         }
         let result = work(self);
@@ -220,7 +218,7 @@ impl Log {
 
     fn append(&mut self, append: &Append) -> Result<(), Fault> {
         let Append { after, entries } = append;
-        assert!(self.base <= *after, "the log begins after {} and cannot be cut after {after}", self.base);
+        assert!(self.base <= *after, "log starts after {} and cannot be truncated to {after}", self.base);
         if self.last > *after {
             self.end_file()?;
             self.set_rest_aside(*after)?;
@@ -229,18 +227,18 @@ impl Log {
         for entry in entries {
             let position = entry.position;
             assert!(self.last < position, "{position} does not follow {}", self.last);
-            assert_eq!(record::position(&entry.data), Some(position), "a transaction that stands elsewhere says so");
+            assert_eq!(record::position(&entry.data), Some(position), "transaction zxid does not match the entry position");
             self.announce(position.epoch)?;
             self.add(entry)?;
         }
         Ok(())
     }
 
-    /// Transactions of this epoch are about to become durable, perhaps before currentEpoch says what it is to say.
+    /// Records `epoch` as pending, because its transactions may become durable before currentEpoch is updated.
     fn announce(&mut self, epoch: u64) -> Result<(), Fault> {
         let last = self.last.epoch;
         if last > self.epochs.current() && epoch > last {
-            // Two epochs that were not completed: only one can be announced.
+            // Only one epoch can be pending, so make the previous one current.
             self.sync_entries()?;
             self.epochs.complete(last)?;
         }
@@ -253,23 +251,23 @@ impl Log {
         }
         if self.current.is_none() {
             let current = Appender::begin(&self.disk, self.options, entry.position)?;
-            self.index.lock().expect("the index is sound").add_file(current.number(), current.file());
+            self.index.lock().expect("index lock poisoned").add_file(current.number(), current.file());
             let (number, file, position) = (current.number(), current.file(), entry.position);
             self.files.push(LogFile { number, file, first: position, last: position });
             self.current = Some(current);
         }
-        let current = self.current.as_mut().expect("it was begun");
+        let current = self.current.as_mut().expect("appender was created above");
         current.add(entry);
-        self.files.last_mut().expect("a file was begun").last = entry.position;
+        self.files.last_mut().expect("appender has a file").last = entry.position;
         self.last = entry.position;
         Ok(())
     }
 
-    /// Writes what waits, and lets readers see it.
+    /// Writes the buffered records and makes them visible to readers.
     fn flush(&mut self) -> Result<(), Fault> {
         let Some(current) = &mut self.current else { return Ok(()) };
         let written = current.flush()?;
-        let mut index = self.index.lock().expect("the index is sound");
+        let mut index = self.index.lock().expect("index lock poisoned");
         for record in written {
             index.append(record.position, current.number(), record.offset, record.end);
         }
@@ -281,13 +279,13 @@ impl Log {
         self.current.as_mut().map_or(Ok(()), Appender::sync)
     }
 
-    /// The next entry begins a new file. What is in this one is durable first: a file behind another says that that one was.
+    /// Syncs and closes the current file. Recovery treats the existence of a later file as proof that earlier ones were durable.
     fn end_file(&mut self) -> Result<(), Fault> {
         self.sync_entries()?;
         self.current.take().map_or(Ok(()), Appender::end_file)
     }
 
-    /// Cuts off what is after `after`, durably.
+    /// Durably discards the entries following `after`.
     fn truncate(&mut self, after: Position) -> Result<(), Fault> {
         if self.last <= after {
             return Ok(());
@@ -295,9 +293,9 @@ impl Log {
         self.end_file()?;
         while let Some(LogFile { number, .. }) = self.files.pop_if(|file| file.first > after) {
             directory::remove(&self.disk, &log_path(number))?;
-            // One by one: no snapshot covers a gap that a crash would leave where a later file is still there and an earlier one is gone.
+            // Sync each removal, or a crash could leave a gap between files that no snapshot covers.
             sync_folder(&self.disk)?;
-            self.index.lock().expect("the index is sound").truncate(number);
+            self.index.lock().expect("index lock poisoned").truncate(number);
         }
         self.last = self.base;
         let Some(file) = self.files.last_mut() else { return Ok(()) };
@@ -305,15 +303,15 @@ impl Log {
             let truncate::TruncationPoint { end, last } = truncate::place(&self.disk, file, after)?;
             file.file = truncate::rewrite(&self.disk, file, end)?;
             file.last = last;
-            self.index.lock().expect("the index is sound").replace(file.number, Arc::clone(&file.file), end, last);
+            self.index.lock().expect("index lock poisoned").replace(file.number, Arc::clone(&file.file), end, last);
         }
         self.last = file.last;
         Ok(())
     }
 
-    /// Removes all files: a durable snapshot holds what they do. A crash may leave any of them, with gaps of which nothing tells, as long as
-    /// they end before the snapshot, for then they count for nothing. So the last one, which may reach it, goes first and for itself; the
-    /// others, of which there may be hundreds, go together.
+    /// Removes all log files, which a durable snapshot must cover. Recovery ignores a log that ends before the snapshot, so
+    /// undetectable gaps in such a log are harmless. The last file may reach the snapshot and is therefore removed and synced
+    /// first. The others, possibly hundreds, share one sync.
     fn remove_all(&mut self) -> Result<(), Fault> {
         let mut names = numbers(&self.disk)?;
         let last = names.pop();

@@ -1,27 +1,27 @@
-//! `version-2/quorate.servers`: the present and earlier server lists of this server.
+//! `version-2/quorate.servers`: the server's current and previous memberships.
 //!
-//! It is stored with the data, because an earlier list counts only for the sake of that data: a server that starts with an empty folder has made no
-//! promises. Java ignores the file.
+//! The file is stored with the data because previous memberships matter only for that data: a server that starts with an empty
+//! directory has acknowledged nothing. Java ignores the file.
 
 use crate::directory::{create_anew, path, read_small, sync_folder, unfinished};
 use storage::{Disk, DiskOperation, Fault, fault};
 
 const SERVERS: &str = "quorate.servers";
 
-/// A list has a line for each server: this is room for thousands.
+/// Maximum file size, enough for thousands of server lines.
 const LENGTH_MAX: usize = 1 << 20;
 
-/// Where the lists are kept, as a person would look for it.
+/// The file's path, formatted for display.
 pub fn servers_file(data: &Disk) -> String {
     data.describe(&path(SERVERS))
 }
 
-/// What was kept last; `None` if nothing was.
+/// Reads the stored memberships. Returns `None` if the file does not exist.
 pub fn read_servers(data: &Disk) -> Result<Option<Vec<u8>>, Fault> {
     read_small(data, &path(SERVERS), LENGTH_MAX)
 }
 
-/// Keeps this in place of what was kept before. Durable when it returns.
+/// Atomically and durably replaces the stored memberships.
 pub fn keep_servers(data: &Disk, text: &[u8]) -> Result<(), Fault> {
     let aside = unfinished("servers");
     let file = create_anew(data, &aside)?;

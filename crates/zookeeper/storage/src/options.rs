@@ -1,25 +1,25 @@
 //! Storage options.
 
-/// Settings for the file layout and for what may be trusted. They may differ at each start.
+/// File layout and recovery settings. They may change between restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// A log file grows by so many bytes at a time (`preAllocSize`). They read as zeros. 64 MiB.
+    /// Increment by which a log file is sparsely extended (`preAllocSize`). Default: 64 MiB.
     pub preallocate_bytes: u64,
-    /// Zeros are really written so many bytes ahead, so that most syncs have no metadata to write. 512 KiB.
+    /// Increment in which zeros are physically written ahead, so that most syncs write no metadata. Default: 512 KiB.
     pub step_bytes: u64,
-    /// More than this is never left unsynced, but for a single entry: what lies further behind a broken record than this tells
-    /// that the record was durable. 1 MiB.
+    /// Maximum unsynced bytes, unless a single entry is larger. A valid record further than this past an invalid one proves that
+    /// the invalid one was durable. Default: 1 MiB.
     pub batch_bytes: usize,
-    /// At most so many bytes of the newest entries are handed over at the start. 16 MiB.
+    /// Maximum size of the recent entries that recovery returns. Default: 16 MiB.
     pub tail_bytes: usize,
-    /// How many snapshots are kept, with the logs that they need (`autopurge.snapRetainCount`). `None`: all. 3.
+    /// Number of snapshots to retain, with the logs that they need (`autopurge.snapRetainCount`). `None` retains all. Default: 3.
     pub snapshots_kept: Option<usize>,
-    /// An empty folder may be a new server's (`zookeeper.db.autocreate`). Otherwise a file `initialize` has to say so, unless this server stands
-    /// alone. On.
+    /// Whether an empty directory is trusted as a new server's (`zookeeper.db.autocreate`). If not, an ensemble member requires
+    /// an `initialize` file. Default: true.
     pub autocreate: bool,
-    /// A log without any snapshot is taken for a server's whole history (`zookeeper.snapshot.trust.empty`). Off.
+    /// Whether a log without a snapshot is trusted as the complete history (`zookeeper.snapshot.trust.empty`). Default: false.
     pub trust_empty_snapshot: bool,
-    /// This server stands alone. Off.
+    /// Whether the server runs in standalone mode. Default: false.
     pub alone: bool,
 }
 

@@ -1,15 +1,15 @@
-//! Snapshots: the tree after some transaction, as a file that Java reads and that Java may have written.
+//! Snapshots of the tree, in Java's file format.
 //!
-//! A snapshot is a stream of numbers and strings without a length ([`outline`] finds where it ends), sealed by checksums that come
-//! last ([`seal`]): nothing that was read of it is certain before all of it was. Java may have packed it ([`source`]); what is
-//! written here is not.
+//! A snapshot is a stream of integers and strings with no overall length ([`scanner`] finds its end). Its checksums come last
+//! ([`seal`]), so no part is verified until the whole file has been read. Java may compress snapshots ([`source`]); Quorate
+//! writes them uncompressed.
 //!
-//! It may be *fuzzy*: Java's tree goes on changing while it is written, so it may hold more than the transactions up to its zxid. Those after
-//! it are applied again, which changes nothing that was there already. A server applies only what its own log has synced, so its
-//! snapshots never hold more than its log.
+//! A snapshot may be *fuzzy*: Java keeps modifying the tree while writing it, so it may include transactions after its zxid.
+//! Replaying those is idempotent. A server applies only transactions that it has synced to its log, so its snapshots are never
+//! ahead of the log.
 //!
-//! A snapshot is written under another name, synced, renamed, and its folder synced: a crash at any point leaves the old state or the
-//! new one. (Java writes its own in place, so that a crash may leave a part of one; a start passes over that.)
+//! A snapshot is written to a temporary file, synced and renamed, and the directory is synced, so a crash leaves the old state or
+//! the new one. Java writes in place and may leave a partial snapshot, which recovery skips.
 
 mod catalog;
 mod copy;
@@ -28,26 +28,26 @@ pub use writer::{SnapshotReceiver, SnapshotWriter};
 use consensus::Position;
 use storage::Fault;
 
-/// Why a snapshot cannot be read.
+/// An error from reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The disk failed.
+    /// A disk operation failed.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// The bytes are not those of a whole snapshot.
-    #[error("{file} is damaged at byte {offset}: expected {expected}")]
+    /// The snapshot is corrupt or truncated.
+    #[error("{file} is corrupt at byte {offset}: expected {expected}")]
     Damaged {
-        /// The file.
+        /// The snapshot's path.
         file: String,
-        /// Where, in what it holds uncompressed.
+        /// Offset in the uncompressed data.
         offset: u64,
-        /// What should be there.
+        /// A description of the expected field.
         expected: &'static str,
     },
-    /// There is no such snapshot (any more).
-    #[error("there is no snapshot of {position}")]
+    /// The snapshot does not exist.
+    #[error("no snapshot found at {position}")]
     NoSuch {
-        /// What it should stand for.
+        /// The requested position.
         position: Position,
     },
 }
@@ -55,8 +55,8 @@ pub enum SnapshotError {
 /// The progress of receiving a leader's snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReceiveProgress {
-    /// How many of the bytes belonged to it.
+    /// Number of input bytes that belong to the snapshot.
     pub taken: usize,
-    /// Whether these were the last: what follows on the connection is no longer the snapshot.
+    /// Whether the snapshot has ended. Later bytes on the connection are not part of it.
     pub whole: bool,
 }

@@ -1,13 +1,13 @@
 //! Decides whether a standalone server may continue in its epoch.
 //!
-//! Java's does, always: its zxids count on over every restart, so that a client that was there before knows where it stands, even if the
-//! folder is an older copy or a new one. But who was one of several may lack what the others committed in that epoch, and would give the
-//! same zxids to something else; if they ever met again, nobody could tell. So such a server begins an epoch of its own first, once:
+//! Java always does: zxids keep counting across restarts, so a returning client can compare its last zxid even if the directory
+//! was restored or recreated. But a former ensemble member may lack transactions that its peers committed in that epoch. It would
+//! reuse their zxids, and the divergence would be undetectable if it rejoined. Such a server therefore starts a new epoch, once:
 //!
 //! ```text
-//!   never in an ensemble                   epoch 0 for ever, as with Java
-//!   was in an ensemble, up to epoch 5      epoch 6 from the first start alone on, which quorate.alone says
-//!   is in an ensemble                      no such file
+//!   never in an ensemble               always epoch 0, as in Java
+//!   left an ensemble in epoch 5        epoch 6 from the first standalone start, recorded in quorate.alone
+//!   in an ensemble                     quorate.alone does not exist
 //! ```
 
 use crate::directory::{ALONE, create_anew, read_small};
@@ -16,7 +16,7 @@ use consensus::Promise;
 use std::io;
 use storage::{Disk, DiskOperation, Fault, fault};
 
-/// Looks, and notes what will be true from now on. `false`: a new epoch is to begin, the next one.
+/// Updates `quorate.alone` and returns whether the server may continue in its epoch. If not, it must start the next one.
 pub(crate) fn look(data: &Disk, alone: bool, promise: Promise) -> Result<bool, Fault> {
     if !alone {
         return forget(data).map(|()| false);
@@ -30,7 +30,7 @@ pub(crate) fn look(data: &Disk, alone: bool, promise: Promise) -> Result<bool, F
 }
 
 fn note(data: &Disk, epoch: u64) -> Result<(), Fault> {
-    // Half of it says nothing, and costs another epoch.
+    // A torn write is ignored on read and only costs another epoch.
     let file = create_anew(data, ALONE)?;
     file.write_at(0, format!("{epoch}\n").as_bytes()).map_err(fault(data, DiskOperation::Write, ALONE))?;
     file.sync().map_err(fault(data, DiskOperation::Sync, ALONE))?;

@@ -1,4 +1,4 @@
-//! Opens a server's folders.
+//! Opens and recovers a server's directories.
 
 use crate::directory::{self, FOLDER, JOURNAL, LOCK};
 use crate::epochs::number;
@@ -24,53 +24,53 @@ const INITIALIZE: &str = "initialize";
 pub struct Recovered {
     /// acceptedEpoch (`epoch`) and currentEpoch (`current`).
     pub promise: Promise,
-    /// The last transaction held, be it in the log or only in the newest snapshot.
+    /// The last transaction, in the log or the newest snapshot.
     pub last: Position,
-    /// What the newest snapshot stands for; zero for the first one of a new server.
+    /// The position of the newest snapshot; zero for a new server's initial snapshot.
     pub snapshot: Position,
-    /// What the log begins after. Its entries are a server's history without gaps from there to `last`.
+    /// The position preceding the log's first entry. The log is contiguous from here to `last`.
     pub base: Position,
-    /// The entry before the first of `tail`; `last` if that is empty.
+    /// The position preceding `tail`, or `last` if `tail` is empty.
     pub before: Position,
     /// The newest entries of the log.
     pub tail: Vec<Entry>,
-    /// False if the folder is empty and nobody said that it may be: such a server may have lost what it acknowledged. It cannot vote
-    /// for itself, and holds nothing (Java gives it zxid −1).
+    /// False if the directory is empty and neither autocreate nor `initialize` allows that. Such a server may have lost
+    /// acknowledged data, so it cannot vote for itself (Java gives it zxid −1).
     pub trusted: bool,
-    /// It stands alone, and nobody else has ever written in its epoch: it may go on there.
+    /// Whether the server is standalone and may continue in its epoch, because no other server has written in it.
     pub goes_on: bool,
 }
 
-/// The parts of a server's opened folders, for the caller to distribute.
+/// The components of an open store, for the caller to distribute.
 pub struct OpenedStoreParts {
-    /// What was found.
+    /// The recovered state.
     pub recovered: Recovered,
-    /// The log itself, for the thread that writes. Readers are to be had of it.
+    /// The transaction log, for the writer thread. It also creates readers.
     pub log: Log,
-    /// The snapshot that the tree is to be restored from; entries after it are in the log. `None` only if there is nothing to be
-    /// trusted: then the tree begins empty.
+    /// The snapshot to restore the tree from; later entries are in the log. `None` only for an untrusted directory, in which case
+    /// the tree starts empty.
     pub newest: Option<PublishedSnapshot>,
-    /// Where snapshots are kept.
+    /// The snapshot directory.
     pub snapshots: Snapshots,
-    /// Where decisions are noted.
+    /// The event journal.
     pub journal: Journal,
-    /// What is not as it should be, but harms nothing.
+    /// Non-fatal anomalies found during recovery.
     pub warnings: Vec<Warning>,
-    /// Keeps other processes out until it is dropped.
+    /// The directory locks, held until dropped.
     pub lock: Lock,
 }
 
-/// Keeps other processes out of a server's folders.
+/// Exclusive locks on a server's directories.
 pub struct Lock {
     _data: storage::Lock,
     _log: Option<storage::Lock>,
 }
 
-/// This server's number, from `myid` in dataDir; `None` if there is no such file.
+/// Reads the server id from `myid` in dataDir. Returns `None` if the file does not exist.
 ///
 /// # Errors
 ///
-/// The disk failed, or the file does not hold a number.
+/// Fails on an I/O error or if the file does not contain a number.
 pub fn my_id(data: &Disk) -> Result<Option<u64>, OpenError> {
     let Some(bytes) = directory::read_small(data, MY_ID, 64)? else { return Ok(None) };
     number(&bytes).map(Some).ok_or_else(|| OpenError::NotANumber { file: data.describe(MY_ID) })
@@ -81,21 +81,21 @@ pub fn journal_tail(data: &Disk, count: usize) -> Result<Vec<JournalLine>, Fault
     Journal::tail_of(data, JOURNAL, count)
 }
 
-/// Adds a line to the journal of a server that does not run: see [`Journal::add`].
+/// Appends a line to the journal of a stopped server. See [`Journal::add`].
 pub fn journal_add(data: &Disk, time: &str, text: &str) -> Result<(), Fault> {
     Journal::add_as(data, LOCK, JOURNAL, time, text)
 }
 
-/// Locks a server's folders (which need not exist yet), reads what they hold, and completes what a crash interrupted. `data` is
-/// dataDir and `log` dataLogDir, which may be the same. A new server gets a first snapshot, `snapshot.0`: the pieces that `empty`
-/// gives, as the state machine makes them of an empty tree.
+/// Locks a server's directories, creating them if necessary, and runs crash recovery. `data` is dataDir and `log` is dataLogDir;
+/// they may be the same. A new server gets an initial `snapshot.0`, for which `empty` returns the snapshot chunks of an empty
+/// tree.
 ///
 /// # Errors
 ///
-/// Nothing was changed in folders that are refused, except that a torn tail of the log may have been cut.
+/// Rejected directories are not modified, except that a torn log tail may have been truncated.
 pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec<Bytes>) -> Result<OpenedStoreParts, OpenError> {
     let apart = data.describe("") != log.describe("");
-    // Before the first file is put there: the folder may not be ours.
+    // Check before creating any file, because the directory may belong to another program.
     refuse_foreign(&data)?;
     directory::make(&data)?;
     let data_lock = take_lock(&data)?;
@@ -109,13 +109,13 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     }
     for disk in [&data, &log] {
         directory::remove_unfinished(disk)?;
-        // What an earlier process renamed may not be durable yet, though it can be seen.
+        // A rename by a previous process may be visible but not yet durable.
         directory::sync_folder(disk)?;
     }
 
     let snapshots = Snapshots::new(&data);
     let SnapshotSearch { mut newest, mut wrong } = snapshots.search()?;
-    // What begins at nothing holds nothing.
+    // `snapshot.0` is empty, so its corruption loses nothing.
     wrong.retain(|(position, _)| *position > Position::ZERO);
     let mut trusted = true;
     let mut trust_warning = options.trust_empty_snapshot.then_some(Warning::TrustEmptyUnused);
@@ -137,14 +137,14 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     }
     let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
     let (mut log, contents) = match Log::open(&data, &log, options, snapshots.clone(), snapshot) {
-        // What is missing may be what the snapshot held that cannot be read.
+        // The unreadable snapshot may have covered the gap, so report it as the cause.
         Err(OpenError::Log(LogError::Missing { .. })) if !wrong.is_empty() => return Err(wrong.swap_remove(0).1.into()),
         opened => opened?,
     };
     log.damaged = wrong.iter().map(|(position, _)| *position).collect();
     let RecoveredContents { base, last, before, tail, warnings: of_log } = contents;
     let promise = log.promise();
-    // What a server is sent of an epoch that it never entered, it has not acknowledged either.
+    // An invalid snapshot beyond the log is fatal, unless the server never entered its epoch and thus never acknowledged it.
     if let Some(newer) = wrong.iter().position(|(position, _)| *position > last && position.epoch <= promise.current) {
         return Err(wrong.swap_remove(newer).1.into());
     }
@@ -152,7 +152,7 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
         snapshots.remove_newer(last)?;
     }
     if newest.is_none() && trusted {
-        // A log that was trusted without one needs nobody's word the next time.
+        // With this snapshot, the next start no longer needs `snapshot.trust.empty`.
         newest = Some(first_snapshot(&snapshots, empty())?);
     }
     remove_initialize(&data)?;
@@ -167,8 +167,7 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     Ok(OpenedStoreParts { recovered, log, newest, snapshots, journal, warnings, lock })
 }
 
-/// Refuses a folder that is not a ZooKeeper server's. Other files than a server's may be there: people keep their zoo.cfg beside the
-/// data, and Java minds nothing.
+/// Fails if the directory contains etcd data. As in Java, unrelated files such as zoo.cfg are allowed.
 pub fn refuse_foreign(disk: &Disk) -> Result<(), OpenError> {
     let names = list_dir(disk, "")?.unwrap_or_default();
     let holds = |name: &str| names.iter().any(|found| found == name);
@@ -177,12 +176,12 @@ pub fn refuse_foreign(disk: &Disk) -> Result<(), OpenError> {
         return foreign("Go etcd");
     }
     if holds(ETCD_MARKER) {
-        return foreign("a member of a cluster that speaks etcd's protocol");
+        return foreign("a Quorate etcd member");
     }
     Ok(())
 }
 
-/// ZOOKEEPER-2967: if the operator swaps the two folders, the server would start with an empty tree.
+/// ZOOKEEPER-2967: if the operator swaps the two directories, the server would start with an empty tree.
 fn refuse_misplaced(data: &Disk, log: &Disk) -> Result<(), OpenError> {
     let find = |disk: &Disk, wrong: fn(&str) -> bool| -> Result<(), OpenError> {
         match list_dir(disk, FOLDER)?.unwrap_or_default().into_iter().find(|name| wrong(name)) {
@@ -194,8 +193,8 @@ fn refuse_misplaced(data: &Disk, log: &Disk) -> Result<(), OpenError> {
     find(log, |name| directory::snapshot_zxid(name).is_some())
 }
 
-/// A disk that was not mounted leaves an empty folder. A server that started with it would forget what it acknowledged since its last snapshot, and
-/// vote without it. Java does start.
+/// Rejects an empty dataLogDir, which may be an unmounted disk. The server would otherwise vote without the transactions that it
+/// acknowledged since its last snapshot. Java has no such check.
 fn refuse_gone(data: &Disk, log: &Disk) -> Result<(), OpenError> {
     let is_new = list_dir(log, FOLDER)?.is_none();
     let names = list_dir(data, FOLDER)?.unwrap_or_default();
@@ -220,7 +219,7 @@ fn first_snapshot(snapshots: &Snapshots, pieces: Vec<Bytes>) -> Result<Published
     writer.finish()?.publish()
 }
 
-/// It was good for one start (FileTxnSnapLog.restore).
+/// The `initialize` file is valid for one start only (FileTxnSnapLog.restore).
 fn remove_initialize(data: &Disk) -> Result<(), Fault> {
     match data.remove(INITIALIZE) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -1,4 +1,4 @@
-//! A log in ZooKeeper's format whose bytes rot: the damage is named, or it harms nothing, as far as the format can tell.
+//! Tests that transaction log corruption is either detected or harmless, within the limits of the format.
 
 use crate::ledger::{Line, SMALL, entry, fill, follow, history, line, log_lines, open, persist, stream};
 use crate::memory::MemoryDisk;
@@ -8,20 +8,18 @@ use zookeeper_storage::{LogError, OpenError, Options, Warning};
 
 const SECTOR: usize = 512;
 
-/// What happens to a sector.
+/// A way to corrupt a sector.
 #[derive(Clone, Copy, Debug)]
 enum Rot {
-    /// One bit flips.
     Bit,
-    /// It reads as zeros.
     Zeros,
-    /// It reads as another sector of the same file: the disk's write went elsewhere.
+    /// Overwritten with another sector of the same file.
     Stray,
 }
 
 const ROTS: [Rot; 3] = [Rot::Bit, Rot::Zeros, Rot::Stray];
 
-/// A server at rest, with several log files and a snapshot or two, and what it holds.
+/// Creates a cleanly stopped server with several log files and a few snapshots. Returns its disk and history.
 fn server(seed: u64, entries: u64, options: Options) -> (MemoryDisk, Vec<Line>) {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), options).unwrap();
@@ -64,23 +62,23 @@ fn rot(disk: &MemoryDisk, path: &str, sector: usize, rot: Rot, chance: &mut Chan
     });
 }
 
-/// Whether a start after the damage refuses by name. If it does not, it finds everything.
+/// Corrupts one sector and returns whether recovery detects it. If not, the full history must be recovered.
 fn a_start_after(disk: &MemoryDisk, lines: &[Line], path: &str, sector: usize, how: Rot) -> bool {
     let damaged = disk.copy();
     rot(&damaged, path, sector, how, &mut Chance::new(sector as u64));
     let before = damaged.operations();
     match open(&damaged.disk(), SMALL) {
         Ok(store) => {
-            assert_eq!(history(&store), lines, "{path}, sector {sector}, {how:?}: a silent loss");
+            assert_eq!(history(&store), lines, "{path}, sector {sector}, {how:?}: silent data loss");
             false
         }
         Err(OpenError::Log(
             LogError::Damaged { .. } | LogError::Inconsistent { .. } | LogError::Missing { .. } | LogError::Version { .. },
         )) => {
             let names = damaged.files("version-2");
-            assert_eq!(names, disk.files("version-2"), "{path}, sector {sector}: files went");
-            // The lock, and the folders' syncs: nothing else.
-            assert!(damaged.operations() - before <= 5, "{path}, sector {sector}, {how:?}: the log was not left as it was");
+            assert_eq!(names, disk.files("version-2"), "{path}, sector {sector}: failed recovery removed files");
+            // Only locking and directory syncs are allowed.
+            assert!(damaged.operations() - before <= 5, "{path}, sector {sector}, {how:?}: failed recovery modified the log");
             true
         }
         Err(error) => panic!("{path}, sector {sector}, {how:?}: {error}"),
@@ -106,7 +104,7 @@ fn rot_is_named_or_harmless_in_a_log_of_ours() {
                 named += usize::from(a_start_after(&disk, &lines, &path, sector, how));
             }
         }
-        assert!(named > 50, "only {named} were named");
+        assert!(named > 50, "only {named} corruptions detected");
     }
 }
 
@@ -123,10 +121,9 @@ fn rot_is_named_or_harmless_in_many_logs_of_ours() {
             }
         }
     }
-    println!("{count} damaged logs: {named} refused by name, {} unharmed, 0 silent", count - named);
+    println!("{count} corrupted logs: {named} detected, {} harmless, 0 silent", count - named);
 }
 
-/// Reads find what was written, or fail.
 #[test]
 fn rot_under_a_running_server_is_named_or_harmless() {
     let (disk, lines) = server(7, 250, SMALL);
@@ -139,7 +136,7 @@ fn rot_under_a_running_server_is_named_or_harmless() {
             match store.log.reader().read(next, u64::MAX, 100_000) {
                 Ok(entries) => {
                     for entry in &entries {
-                        assert!(lines.contains(&line(entry)), "{path}, sector {sector}: a silent wrong read");
+                        assert!(lines.contains(&line(entry)), "{path}, sector {sector}: read returned a wrong entry");
                     }
                     let last = entries.last().unwrap().position.zxid();
                     if last == next {
@@ -156,7 +153,7 @@ fn rot_under_a_running_server_is_named_or_harmless() {
     }
 }
 
-/// A file as Java leaves it: no marks, dbid 0.
+/// Rewrites the log files as Java would have written them: dbid 0 and no sync marks.
 fn javas(disk: &MemoryDisk) {
     for path in logs(disk) {
         disk.damage(&path, |bytes| {
@@ -178,7 +175,7 @@ fn end_of_records(bytes: &[u8]) -> usize {
     end
 }
 
-/// Of a file whose head and all records are gone, something is left: it was durable, for the head was so first.
+/// The header is synced before any record, so data without a header proves corruption.
 #[test]
 fn a_last_file_without_a_head_is_not_taken_for_one_that_was_about_to_begin() {
     let (disk, lines) = server(3, 40, SMALL);
@@ -194,7 +191,7 @@ fn a_last_file_without_a_head_is_not_taken_for_one_that_was_about_to_begin() {
         assert!(matches!(error, OpenError::Log(LogError::Damaged { .. })), "{error}");
         assert_eq!(damaged.files("version-2"), disk.files("version-2"));
     }
-    // Such a file holds nothing. It is removed, which is said.
+    // An all-zero file is empty, and is removed with a warning.
     disk.put("version-2/log.7f00000000", &[0; 2_000]);
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(history(&store), lines);
@@ -205,7 +202,7 @@ fn a_last_file_without_a_head_is_not_taken_for_one_that_was_about_to_begin() {
     );
 }
 
-/// A crash, or damage, in the first transaction of a new file. Java would not start on it.
+/// The first transaction of a new file is torn or corrupt. Java cannot start with such a file.
 #[test]
 fn a_last_file_without_a_whole_transaction_is_set_aside() {
     let (disk, lines) = server(3, 40, SMALL);
@@ -222,7 +219,7 @@ fn a_last_file_without_a_whole_transaction_is_set_aside() {
     assert!(open(&disk.disk(), SMALL).unwrap().warnings.is_empty());
 }
 
-/// Java does not start then either.
+/// Java also refuses to start in this case.
 #[test]
 fn one_wrong_bit_in_the_last_record_of_javas_is_named() {
     let (disk, _) = server(4, 40, SMALL);
@@ -232,14 +229,14 @@ fn one_wrong_bit_in_the_last_record_of_javas_is_named() {
     disk.damage(&last, |bytes| bytes[end - 9] ^= 1);
     let error = open(&disk.disk(), SMALL).map(|_| ()).unwrap_err();
     assert!(matches!(error, OpenError::Log(LogError::Damaged { .. })), "{error}");
-    // Without its end it is one that was being written.
+    // Without its terminator, the record is a torn write.
     disk.damage(&last, |bytes| bytes[end - 9..end].fill(0));
     let store = open(&disk.disk(), SMALL).unwrap();
     assert!(matches!(store.warnings[..], [Warning::LogCut { .. }]), "{:?}", store.warnings);
 }
 
-/// Nothing in Java's files says that a record was durable but those that follow it, and its own end. So what cannot be told from a torn tail is
-/// damage that takes the end of the last record of the last file along, or of a file behind which another epoch begins.
+/// In Java's files, only a record's terminator and later records prove that it was durable. Corruption therefore looks like a
+/// torn tail if it destroys the last terminator of the last file, or of a file that precedes a new epoch.
 #[test]
 fn rot_in_a_log_of_javas_loses_the_last_record_of_a_file_at_most() {
     for seed in 0..2 {
@@ -270,12 +267,12 @@ fn rot_in_a_log_of_javas_loses_the_last_record_of_a_file_at_most() {
                         let found = history(&store);
                         let last = last_of.iter().find(|(name, _)| *name == path).unwrap().1;
                         if found != lines {
-                            // Sectors hold parts of several records: all of those behind the damage have to be the last.
+                            // A sector spans several records. Loss is acceptable only if the sector reaches the last one.
                             assert!(
                                 (sector + 1) * SECTOR > last,
-                                "{path}, sector {sector}, {how:?}: a silent loss in the middle"
+                                "{path}, sector {sector}, {how:?}: silent data loss before the last record"
                             );
-                            assert!(found.iter().all(|line| lines.contains(line)), "an invention");
+                            assert!(found.iter().all(|line| lines.contains(line)), "recovered a transaction that was never written");
                             lost += 1;
                         }
                     }
@@ -284,7 +281,7 @@ fn rot_in_a_log_of_javas_loses_the_last_record_of_a_file_at_most() {
                 }
             }
         }
-        assert!(named > 40, "only {named} were named, {lost} could not be told");
+        assert!(named > 40, "only {named} corruptions detected, {lost} undetectable");
     }
 }
 
@@ -293,7 +290,7 @@ fn a_lost_file_is_named() {
     let (disk, lines) = server(11, 600, Options { snapshots_kept: None, ..SMALL });
     let files = logs(&disk);
     assert!(files.len() > 3);
-    // Of those that the newest snapshot covers none is needed, but what is there must hang together.
+    // Files covered by the newest snapshot may be missing, but the recovered log must be contiguous.
     for path in &files {
         let damaged = disk.copy();
         damaged.remove(path).unwrap();
@@ -301,7 +298,7 @@ fn a_lost_file_is_named() {
             Ok(store) => {
                 let held = log_lines(&store, 500);
                 let whole = held.is_empty() || lines.windows(held.len()).any(|part| part == held);
-                assert!(whole, "{path}: a log with a hole");
+                assert!(whole, "{path}: recovered log has a gap");
                 assert!(store.recovered.last == lines.last().unwrap().0 || files.last() == Some(path), "{path}");
             }
             Err(error) => assert!(matches!(&error, OpenError::Log(LogError::Missing { .. })), "{path}: {error}"),
@@ -320,16 +317,16 @@ fn a_batch_that_was_torn_in_the_middle_is_cut_where_it_was_torn() {
     store.log.write(&[persist(2, None, Some(Append { after: Position::new(1, 10), entries: entries(11) }))]).unwrap();
     drop(store);
     let path = logs(&disk).pop().unwrap();
-    // The fifth of the second batch did not reach the disk, those behind it did.
+    // The fifth record of the second batch did not reach the disk, but later ones did.
     disk.damage(&path, |bytes| bytes[16 + 14 * 153 + 20..16 + 14 * 153 + 60].fill(0));
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(store.recovered.last, Position::new(1, 14));
     drop(store);
-    // What was cut never comes back.
+    // Truncated records never reappear.
     assert_eq!(open(&disk.disk(), SMALL).unwrap().recovered.last, Position::new(1, 14));
     let bytes = disk.bytes(&path);
     assert_eq!(end_of_records(&bytes), 16 + 14 * 153);
-    assert!(bytes[16 + 14 * 153..].iter().filter(|&&byte| byte != 0).count() < 28, "nothing but a mark");
+    assert!(bytes[16 + 14 * 153..].iter().filter(|&&byte| byte != 0).count() < 28, "only a sync mark may remain");
 }
 
 #[test]
@@ -338,7 +335,7 @@ fn what_a_lost_sector_leaves_before_the_mark_is_cut_too() {
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let promise = |epoch| Some(Promise { epoch, current: epoch, ..Promise::default() });
     let (first, second) = (Position::new(1, 1), Position::new(1, 2));
-    // It ends seven bytes before a sector does, so the mark stands a whole sector further on.
+    // The record ends 7 bytes before a sector boundary, so the sync mark is one sector further.
     let long = vec![entry(first, 1, 436)];
     store.log.write(&[persist(1, promise(1), Some(Append { after: Position::ZERO, entries: long }))]).unwrap();
     store.log.sync().unwrap();
@@ -350,13 +347,13 @@ fn what_a_lost_sector_leaves_before_the_mark_is_cut_too() {
     let torn = disk.bytes(&path);
     let mut store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(store.recovered.last, first);
-    assert!(disk.bytes(&path)[505..1024].iter().all(|&byte| byte == 0), "Java would read it");
+    assert!(disk.bytes(&path)[505..1024].iter().all(|&byte| byte == 0), "Java would read the torn bytes");
     let next = Position::new(2, 1);
     store.log.write(&[persist(3, promise(2), Some(Append { after: first, entries: vec![entry(next, 4, 0)] }))]).unwrap();
     store.log.sync().unwrap();
     drop(store);
     assert_eq!(open(&disk.disk(), SMALL).unwrap().recovered.last, next);
-    // Earlier versions left it there.
+    // Earlier releases did not erase these bytes.
     disk.damage(&path, |bytes| bytes[505..1024].copy_from_slice(&torn[505..1024]));
-    assert_eq!(open(&disk.disk(), SMALL).expect("nothing that was durable is gone").recovered.last, next);
+    assert_eq!(open(&disk.disk(), SMALL).expect("no durable data was lost").recovered.last, next);
 }

@@ -1,4 +1,4 @@
-//! A server that dies anywhere finds its history again: everything that was synced, and nothing that never was.
+//! Crash tests: recovery must return all synced transactions and none that were never written.
 
 use crate::ledger::{Line, SMALL, fill, follow, history, line, open, persist, stream};
 use crate::memory::MemoryDisk;
@@ -6,7 +6,7 @@ use consensus::{Append, Chance, Entry, NodeId, Position, Promise, Restore, Resto
 use storage::Fault;
 use zookeeper_storage::{OpenedStoreParts, merge};
 
-/// What a server knows to hold.
+/// A model of the server's persistent state.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct State {
     lines: Vec<Line>,
@@ -23,17 +23,17 @@ impl State {
     }
 }
 
-/// A story of one server, told until its disk dies.
+/// A random workload for one server, which runs until the disk fails.
 struct Story {
     chance: Chance,
     state: State,
-    /// Every history that a crash at this moment may leave.
+    /// Every history that a crash could leave at this point.
     allowed: Vec<Vec<Line>>,
-    /// What a crash leaves at least.
+    /// The last synced state.
     synced: State,
-    /// No history was ever cut before this.
+    /// The history is never truncated below this position.
     settled: Position,
-    /// The latest epoch of which a transaction was ever written.
+    /// The highest epoch of any transaction ever written.
     seen: u64,
     written: u64,
     ticket: u64,
@@ -104,7 +104,7 @@ impl Story {
                 }
                 let anew = after < self.state.last();
                 let entries = follow(&mut self.chance, after, self.state.promise.epoch, anew, &mut self.written);
-                // A cut goes from the end back.
+                // Truncation proceeds backward from the end.
                 while self.state.last() > after {
                     self.state.lines.pop();
                     self.now_allowed();
@@ -120,7 +120,7 @@ impl Story {
             }
             batch.push(persist(self.ticket, promise, append));
         }
-        // An epoch is promised before anything of it is written, as the protocol does.
+        // As in the protocol, accept an epoch before writing any of its transactions.
         let accepted = Promise { epoch: self.state.promise.epoch, current: self.synced.promise.current, ..Promise::default() };
         store.log.write(&[persist(0, Some(accepted), None)])?;
         store.log.sync()?;
@@ -146,7 +146,7 @@ impl Story {
         self.sync(store)?;
         let upto: Vec<Line> = self.state.lines.iter().copied().filter(|line| line.0 >= self.settled).collect();
         let Some(&(position, _)) = upto.get(self.chance.below(upto.len() as u64 + 1) as usize) else { return Ok(()) };
-        // Fuzzy: it may hold what came later, too. Here it does not, so that a replay shows.
+        // This snapshot is deliberately not fuzzy, so that replay is observable.
         let lines: Vec<Line> = self.state.lines.iter().copied().filter(|line| line.0 <= position).collect();
         self.settled = position;
         let writer = store.snapshots.take(position)?;
@@ -156,7 +156,7 @@ impl Story {
         Ok(())
     }
 
-    /// A leader of a later epoch sends its snapshot, and transactions after it.
+    /// Simulates a new leader sending a snapshot and subsequent transactions.
     fn install(&mut self, store: &mut OpenedStoreParts) -> Result<(), Fault> {
         self.sync(store)?;
         let settled: Vec<Line> = self.state.lines.iter().copied().filter(|line| line.0 >= self.settled).collect();
@@ -190,7 +190,7 @@ impl Story {
             other => panic!("{other}"),
         })?;
         assert_eq!(machine.0, next.lines);
-        // What the new leader does not have may go first.
+        // Transactions that the new leader lacks may be truncated first.
         while self.state.last() > next.last() {
             self.state.lines.pop();
             self.now_allowed();
@@ -206,23 +206,23 @@ impl Story {
         self.sync(store)
     }
 
-    /// What was found must be one of the histories that are allowed.
+    /// Asserts that the recovered history is one of the allowed ones.
     fn check(&mut self, store: &OpenedStoreParts, what: &str) {
         let found = history(store);
         let allowed = self.allowed.contains(&found);
         let ends: Vec<_> = self.allowed.iter().map(|lines| lines.last()).collect();
-        assert!(allowed, "{what}: found {found:?}\nbut only such could be that end with {ends:?}");
+        assert!(allowed, "{what}: recovered {found:?}\nbut the allowed histories end with {ends:?}");
         let promise = store.recovered.promise;
         let last = found.last().map_or(0, |line| line.0.epoch);
-        assert!(last <= promise.current && promise.current <= promise.epoch, "{what}: {promise:?} with {last}");
+        assert!(last <= promise.current && promise.current <= promise.epoch, "{what}: {promise:?} is inconsistent with last logged epoch {last}");
         let (least, most) = (self.synced.promise, self.state.promise);
         assert!(least.epoch <= promise.epoch && promise.epoch <= most.epoch.max(least.epoch), "{what}: {promise:?}");
         assert!(least.current <= promise.current, "{what}: {promise:?}, but {least:?} was durable");
-        // An epoch whose transactions were here, cut off again or not, may be the current one.
+        // Any epoch that was ever logged may become current, even if its transactions were truncated.
         self.see();
         if promise.current > least.current.max(self.seen) {
-            // currentEpoch is the last thing to become durable.
-            assert_eq!(found.last(), self.state.lines.last(), "{what}: {promise:?} of {least:?} to {most:?} came before the log");
+            // currentEpoch becomes durable last.
+            assert_eq!(found.last(), self.state.lines.last(), "{what}: {promise:?} (between {least:?} and {most:?}) became durable before the log");
         }
         self.state = State { lines: found, promise };
         self.synced = self.state.clone();
@@ -237,7 +237,7 @@ fn fault(error: zookeeper_storage::SnapshotError) -> Fault {
     }
 }
 
-/// A tree that is the list of what was applied.
+/// A state machine that records the applied transactions.
 struct Lines(Vec<Line>);
 
 fn apply(machine: &mut Lines, entry: &Entry) -> Result<(), String> {
@@ -254,7 +254,7 @@ impl StateMachine for Lines {
     type Cursor = Option<Vec<u8>>;
 
     fn prepare(&mut self, _: Position, _: consensus::WallTime, _: NodeId, (): ()) -> Line {
-        unreachable!("nobody leads here")
+        unreachable!("this state machine is never a leader")
     }
     fn abandon(&mut self) {}
     fn apply(&mut self, _: Position, line: Line, _: &mut Vec<()>) {
@@ -292,13 +292,13 @@ impl Restore for Lines {
     }
 }
 
-/// Lives of one server, each ended by a failure.
+/// Starts and crashes one server `restarts` times.
 fn live(seed: u64, lives: u64) {
     let mut story = Story::new(seed);
     let mut disk = MemoryDisk::new();
     for life in 0..lives {
-        let what = format!("seed {seed}, life {life}");
-        // A start may die, too.
+        let what = format!("seed {seed}, restart {life}");
+        // Recovery may crash too.
         if story.chance.one_in(1, 3) {
             disk.die_after(story.chance.below(12));
             let died = open(&disk.disk(), SMALL).is_err();

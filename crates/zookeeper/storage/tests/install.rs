@@ -1,4 +1,4 @@
-//! A leader's snapshot takes the place of a log of many files.
+//! Tests of installing a leader's snapshot over a log with many files.
 
 use crate::ledger::{Line, SMALL, body, entry, history, line, open, persist};
 use crate::memory::MemoryDisk;
@@ -6,7 +6,7 @@ use consensus::{Append, Chance, NodeId, Position, Promise};
 use storage::Fault;
 use zookeeper_storage::OpenedStoreParts;
 
-/// A server that was started anew in each epoch, and so began a file in each.
+/// Creates a server that restarted in each epoch, and so has one log file per epoch.
 fn server(epochs: u64) -> (MemoryDisk, Vec<Line>) {
     let disk = MemoryDisk::new();
     let mut lines: Vec<Line> = Vec::new();
@@ -22,7 +22,7 @@ fn server(epochs: u64) -> (MemoryDisk, Vec<Line>) {
     (disk, lines)
 }
 
-/// The leader's snapshot ends where the log does.
+/// Installs a snapshot at the log's last position.
 fn install(store: &mut OpenedStoreParts, lines: &[Line]) -> Result<(), Fault> {
     let position = store.log.last();
     let mut receiving = store.snapshots.receive(NodeId(3), position)?;
@@ -43,7 +43,7 @@ fn the_files_of_a_log_are_not_synced_away_one_by_one() {
         install(&mut store, &lines).unwrap();
         disk.operations() - before
     });
-    assert_eq!(operations[1], operations[0] + 20, "twenty files more are twenty removals more");
+    assert_eq!(operations[1], operations[0] + 20, "each extra file costs one removal and no sync");
 }
 
 #[test]

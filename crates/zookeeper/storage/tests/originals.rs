@@ -1,4 +1,4 @@
-//! A folder goes from Java ZooKeeper to Quorate and back.
+//! Tests moving a data directory between Java ZooKeeper and Quorate.
 
 mod java_directories;
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 use znodes::{Acl, ClientWriteRequest, CreateMode, Id, Permissions, Tree, WriteOp};
 use zookeeper_storage::OpenedStoreParts;
 
-/// All paths of a tree, as `ls -R /` prints them, without those that servers keep for themselves.
+/// Extracts the sorted paths from `ls -R /` output, excluding `/zookeeper`.
 fn paths(listing: &str) -> Vec<String> {
     let lines = listing.lines().filter(|line| line.starts_with('/') && !line.starts_with("/zookeeper"));
     let mut paths: Vec<String> = lines.map(str::to_owned).collect();
@@ -18,7 +18,7 @@ fn paths(listing: &str) -> Vec<String> {
     paths
 }
 
-/// A leader of its own: prepares, logs, applies.
+/// A minimal leader that prepares, logs and applies requests.
 struct Writer {
     store: OpenedStoreParts,
     tree: Tree,
@@ -70,7 +70,7 @@ fn open_acl() -> Acl {
 
 const KEPT: CreateMode = CreateMode::Persistent { sequential: false };
 
-/// Some of everything.
+/// A mix of request types, including failing ones.
 fn requests(session: i64, from: i32) -> Vec<ClientWriteRequest> {
     let request = |cxid, op| ClientWriteRequest { session, cxid, ids: Vec::new(), op };
     let root = format!("/app{from}");
@@ -109,7 +109,7 @@ fn java_goes_on_with_what_was_written_here_and_this_with_what_java_wrote() {
         writer.store.log.close().unwrap();
         drop(writer.store.lock);
 
-        // Its own tools read the files.
+        // Java's tools can read the files.
         let names: Vec<String> =
             std::fs::read_dir(data.join("version-2")).unwrap().map(|entry| entry.unwrap().path().display().to_string()).collect();
         let mut logged = 0;
@@ -123,7 +123,7 @@ fn java_goes_on_with_what_was_written_here_and_this_with_what_java_wrote() {
         let text = java.print("org.apache.zookeeper.server.SnapshotFormatter", &[snapshot]);
         assert!(text.contains("/app1/n4"), "{text}");
 
-        // It serves what they hold.
+        // A Java server can serve the data.
         let server = java.serve(&data, &["preAllocSize=64"]);
         let answer = server.client("ls -R /\nget /app1/n4\nget /app3/n2\ngetAcl /app2/n5\nls /app2");
         let found = paths(&answer);
@@ -136,10 +136,10 @@ fn java_goes_on_with_what_was_written_here_and_this_with_what_java_wrote() {
         let answer = server.client("create /java here\ncreate -e /java/now x\nset /app1/n4 again\ndelete /app1/n7\nls /");
         assert!(answer.contains("java"), "{answer}");
         let log = server.kill();
-        // It compares digests as it replays, and says so if one is wrong.
+        // Java verifies digests during replay and logs any mismatch.
         assert!(!log.contains("not matching") && !log.contains("mismatch"), "{log}");
 
-        // And back. Its last session may still be open.
+        // Reopen with Quorate. The last Java session may still be open.
         let store = open(&data);
         assert!(store.warnings.is_empty());
         let after = tree(&store);
@@ -158,7 +158,7 @@ fn a_snapshot_that_java_packed_is_read() {
     let server = java.serve(&data, &lines);
     server.client(&commands);
     server.kill();
-    // A start takes a snapshot of everything.
+    // Java takes a full snapshot at startup.
     java.serve(&data, &lines).kill();
     let names = std::fs::read_dir(data.join("version-2")).unwrap();
     let names: Vec<String> = names.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();

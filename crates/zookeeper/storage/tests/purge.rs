@@ -1,4 +1,4 @@
-//! Old files go, and whatever a power failure brings back of them is no history with a hole.
+//! Tests that purging never leaves a gap in the history, even after a power failure.
 
 use crate::ledger::{Line, SMALL, entry, fill, history, line, open, persist, stream};
 use crate::memory::MemoryDisk;
@@ -6,11 +6,11 @@ use consensus::{Append, Chance, Position, Promise};
 use storage::FileSystem;
 use zookeeper_storage::{OpenedStoreParts, Options};
 
-/// All that is there is read at the start.
+/// The large `tail_bytes` makes recovery read every file.
 const KEPT: Options = Options { snapshots_kept: Some(3), tail_bytes: 1 << 20, ..SMALL };
 
-/// An epoch of its own for each start, so that nothing but the files tells what is between two of them; a snapshot each other time. Epoch 3 came as a
-/// leader's snapshot, and is not in the log.
+/// Creates a server that started `starts` times, each time in a new epoch so that zxids cannot reveal a missing file. Every
+/// second epoch has a snapshot. Epoch 3 arrived as a leader's snapshot and is not in the log.
 fn lived(starts: u64) -> (MemoryDisk, Vec<Line>) {
     let (disk, mut lines) = (MemoryDisk::new(), Vec::new());
     for epoch in 1..=starts {
@@ -45,7 +45,7 @@ fn names(disk: &MemoryDisk, kind: &str) -> Vec<String> {
 fn what_the_newest_snapshots_do_not_need_goes_and_nothing_else() {
     let (disk, lines) = lived(10);
     let mut store = open(&disk.disk(), KEPT).unwrap();
-    assert_eq!((names(&disk, "snapshot").len(), names(&disk, "log").len()), (7, 9), "nothing goes by itself");
+    assert_eq!((names(&disk, "snapshot").len(), names(&disk, "log").len()), (7, 9), "opening must not purge");
     let mut gone = Vec::new();
     while let Some(file) = store.log.purge().unwrap() {
         gone.push(file);
@@ -59,10 +59,10 @@ fn what_the_newest_snapshots_do_not_need_goes_and_nothing_else() {
 
     let (disk, _) = lived(10);
     let all = Options { snapshots_kept: None, ..KEPT };
-    assert_eq!(open(&disk.disk(), all).unwrap().log.purge().unwrap(), None, "all are to be kept");
+    assert_eq!(open(&disk.disk(), all).unwrap().log.purge().unwrap(), None, "purging is disabled");
 }
 
-/// That a snapshot looks whole, as its end does, is no reason to give up the one that this server was started from.
+/// A valid trailer on newer snapshots must not cause the recovered snapshot to be purged.
 #[test]
 fn the_last_snapshot_that_can_be_read_stays_with_its_log() {
     let (disk, lines) = lived(10);
@@ -72,7 +72,7 @@ fn the_last_snapshot_that_can_be_read_stays_with_its_log() {
     let mut store = open(&disk.disk(), KEPT).unwrap();
     assert_eq!(store.recovered.snapshot, Position::new(4, 3));
     while store.log.purge().unwrap().is_some() {}
-    assert_eq!(names(&disk, "snapshot")[0], "200000003", "those that cannot be read do not count");
+    assert_eq!(names(&disk, "snapshot")[0], "200000003", "corrupt snapshots do not count toward the retain count");
     take(&mut store, &lines);
     while store.log.purge().unwrap().is_some() {}
     drop(store);
@@ -80,7 +80,7 @@ fn the_last_snapshot_that_can_be_read_stays_with_its_log() {
     assert_eq!(history(&open(&disk.disk(), KEPT).unwrap()), lines);
 }
 
-/// `history` looks whether the log, of which servers that lag are sent a part, has a gap.
+/// `history` asserts that the log, from which lagging followers catch up, has no gap.
 #[test]
 fn a_purge_that_a_power_failure_ends_leaves_no_gap() {
     let (lived, lines) = lived(12);
@@ -97,7 +97,7 @@ fn a_purge_that_a_power_failure_ends_leaves_no_gap() {
     }
 }
 
-/// Earlier versions removed the log's files together.
+/// Earlier releases removed log files with a single sync, so any subset may reappear.
 #[test]
 fn files_that_came_back_in_any_order_are_not_taken_for_connected() {
     for there in 0_u32..1 << 5 {

@@ -1,4 +1,4 @@
-//! Nothing that a leader's history takes the place of goes.
+//! Tests that data replaced by a leader's history is preserved.
 
 use crate::ledger::{Line, SMALL, body, entry, history, line, open, persist};
 use crate::memory::MemoryDisk;
@@ -8,7 +8,7 @@ use zookeeper_storage::{OpenedStoreParts, SetAsideData};
 
 const ASIDE: &str = "quorate.set-aside.100000003";
 
-/// Writes transactions of epoch 1 after the one before the first.
+/// Writes `indexes` in epoch 1, replacing any existing entries from that point.
 fn write(store: &mut OpenedStoreParts, indexes: std::ops::RangeInclusive<u64>) -> Vec<Line> {
     let after = Position::new(1, indexes.start() - 1);
     let after = if after.index == 0 { Position::ZERO } else { after };
@@ -48,7 +48,7 @@ fn what_a_strange_snapshot_replaces_can_be_started_on_as_it_was() {
         again.put(path.strip_prefix(&format!("{ASIDE}/")).unwrap(), &disk.bytes(&path));
     }
     assert_eq!(history(&open(&again.disk(), SMALL).unwrap()), written);
-    // The server itself goes on with its leader's.
+    // The server itself continues with the leader's history.
     assert_eq!(history(&open(&disk.disk(), SMALL).unwrap()), [(Position::new(2, 9), 209)]);
 }
 
@@ -67,7 +67,7 @@ fn only_what_is_not_shared_is_set_aside() {
     let mut store = open(&disk.disk(), SMALL).unwrap();
     write(&mut store, 1..=3);
     assert_eq!(install(&mut store, Position::new(1, 3)), []);
-    // Nor is there anything to miss of a new server.
+    // A new server has nothing to set aside.
     let disk = MemoryDisk::new();
     assert_eq!(install(&mut open(&disk.disk(), SMALL).unwrap(), Position::ZERO), []);
 }

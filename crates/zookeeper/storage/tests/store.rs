@@ -1,4 +1,4 @@
-//! What a server's folders may hold, and what is refused by name.
+//! Tests of which directory states recovery accepts and rejects.
 
 use crate::ledger::{Line, SMALL, body, entry, fill, history, line, lines, open, persist, stream};
 use crate::memory::MemoryDisk;
@@ -7,7 +7,7 @@ use storage::Disk;
 use storage::FileSystem;
 use zookeeper_storage::{LogError, OpenError, OpenedStoreParts, Options, SnapshotError};
 
-/// Writes these transactions, in one epoch each, and syncs.
+/// Writes and syncs transactions at the given `(epoch, index)` positions.
 fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<Line> {
     let entries: Vec<_> =
         positions.iter().map(|&(epoch, index)| entry(Position::new(epoch, index), epoch * 100 + index, 50)).collect();
@@ -37,7 +37,7 @@ fn names(disk: &MemoryDisk) -> Vec<String> {
 
 fn refusal(disk: &MemoryDisk, options: Options) -> OpenError {
     match open(&disk.disk(), options) {
-        Ok(_) => panic!("the folder was not refused"),
+        Ok(_) => panic!("expected open to fail"),
         Err(error) => error,
     }
 }
@@ -71,14 +71,14 @@ fn nothing_is_given_of_what_follows_a_transaction_that_is_gone_with_its_successo
         entries.iter().map(|entry| (entry.position.epoch, entry.position.index)).collect::<Vec<_>>()
     };
     assert_eq!(positions((4, 1)), [(4, 1), (4, 2)]);
-    // (4, 1) can follow any transaction of an earlier epoch, and (1, 3) was between.
+    // Returning (4, 1) would hide the purged (1, 3), because a new epoch can follow any zxid.
     assert_eq!(positions((1, 2)), []);
 }
 
 #[test]
 fn a_start_does_not_read_what_files_reserve_ahead() {
     const FILES: u64 = 6;
-    // More than a mark seems to announce, if one takes it for a record.
+    // Larger than the apparent length of a sync mark that is misread as a record.
     const RESERVED: u64 = 8 << 20;
     let options = Options { preallocate_bytes: RESERVED, ..SMALL };
     let disk = MemoryDisk::new();
@@ -89,7 +89,7 @@ fn a_start_does_not_read_what_files_reserve_ahead() {
     let before = disk.read();
     assert_eq!(history(&open(&disk.disk(), options).unwrap()), lines);
     let read = disk.read() - before;
-    assert!(read < FILES * RESERVED / 8, "{read} bytes were read of {FILES} files that hold a transaction each");
+    assert!(read < FILES * RESERVED / 8, "read {read} bytes from {FILES} files with one transaction each");
 }
 
 #[test]
@@ -106,13 +106,13 @@ fn a_start_reads_what_the_newest_snapshot_lacks_and_a_little_before_for_servers_
     }
     lines.extend(write(&mut store, &[(1, 201)]));
     drop(store);
-    // What nobody needs may be as it likes.
+    // Corruption in a file that is not read is harmless.
     disk.damage("version-2/log.100000015", |bytes| bytes[600] ^= 1);
     let store = open(&disk.disk(), options).unwrap();
     assert_eq!((store.recovered.last, history(&store)), (Position::new(1, 201), lines));
-    assert_eq!(store.recovered.base, Position::new(1, 180), "the last file before the snapshot has more than is handed over");
+    assert_eq!(store.recovered.base, Position::new(1, 180), "one file before the snapshot is enough to fill the tail");
     assert!(store.warnings.is_empty());
-    assert_eq!(disk.files("version-2").iter().filter(|path| path.contains("/log.")).count(), 11, "all are kept");
+    assert_eq!(disk.files("version-2").iter().filter(|path| path.contains("/log.")).count(), 11, "no file is removed");
 }
 
 #[test]
@@ -126,13 +126,13 @@ fn an_empty_folder_is_trusted_only_if_somebody_says_so() {
     disk.put("initialize", b"");
     let store = open(&disk.disk(), careful).unwrap();
     assert!(store.recovered.trusted);
-    // It was good for one start.
+    // The file is valid for one start only.
     assert!(!disk.files("").contains(&"initialize".to_owned()));
 }
 
 #[test]
 fn other_systems_folders_are_refused_by_name() {
-    for (path, owner) in [("quorate", "etcd's protocol"), ("member/snap/db", "Go etcd")] {
+    for (path, owner) in [("quorate", "a Quorate etcd member"), ("member/snap/db", "Go etcd")] {
         let disk = MemoryDisk::new();
         disk.create_dir("").unwrap();
         if let Some((folder, _)) = path.rsplit_once('/') {
@@ -144,7 +144,7 @@ fn other_systems_folders_are_refused_by_name() {
         assert!(error.contains(owner), "{error}");
         assert_eq!(disk.operations(), before);
     }
-    // What people keep beside the data harms nobody.
+    // Unrelated files are ignored.
     let disk = MemoryDisk::new();
     disk.put("zoo.cfg", b"x");
     disk.put("myid", b"7\n");
@@ -171,12 +171,12 @@ fn exchanged_folders_are_refused() {
     assert!(folder.path().join("log/version-2/log.100000001").exists());
     assert!(matches!(open(&log, &data), Err(OpenError::Misplaced { .. })));
     assert_eq!(history(&open(&data, &log).unwrap()).len(), 1);
-    // The disk of the log is not there: what was acknowledged since the snapshot would be forgotten.
+    // With the log disk unmounted, transactions acknowledged since the snapshot would be lost.
     let unmounted = Disk::real(&folder.path().join("elsewhere"));
     let refused = open(&data, &unmounted).err().unwrap();
     assert!(matches!(refused, OpenError::LogGone { .. }), "{refused}");
-    assert!(matches!(open(&data, &unmounted), Err(OpenError::LogGone { .. })), "and again");
-    // Unless somebody says that it is lost.
+    assert!(matches!(open(&data, &unmounted), Err(OpenError::LogGone { .. })), "a retry must also fail");
+    // The operator accepts the loss by creating the directory.
     unmounted.create_dir("version-2").unwrap();
     assert_eq!(history(&open(&data, &unmounted).unwrap()).len(), 0);
 }
@@ -190,7 +190,7 @@ fn a_log_without_a_snapshot_is_refused_unless_it_is_trusted() {
     let store = open(&disk.disk(), Options { trust_empty_snapshot: true, ..SMALL }).unwrap();
     assert_eq!(history(&store), written);
     drop(store);
-    // Once is enough.
+    // The setting is needed only once.
     assert_eq!(history(&open(&disk.disk(), SMALL).unwrap()), written);
 }
 
@@ -217,14 +217,14 @@ fn a_bad_snapshot_is_passed_over_only_if_nothing_is_lost() {
     snapshot(&mut store, &written);
     written.extend(write(&mut store, &[(1, 4)]));
     drop(store);
-    // As Java leaves one if power fails: it writes them in place.
+    // Java writes snapshots in place, so a power failure can truncate one.
     disk.damage("version-2/snapshot.100000003", |bytes| bytes.truncate(bytes.len() / 2));
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(history(&store), written);
     assert_eq!(store.warnings.len(), 1);
-    assert!(store.warnings[0].to_string().contains("snapshot.100000003 is damaged"), "{}", store.warnings[0]);
+    assert!(store.warnings[0].to_string().contains("snapshot.100000003 is corrupt"), "{}", store.warnings[0]);
     drop(store);
-    // Without the transactions that it held, it is missed.
+    // Without the log file that covers it, the corrupt snapshot is fatal.
     disk.remove("version-2/log.100000001").unwrap();
     let error = refusal(&disk, SMALL);
     assert!(matches!(error, OpenError::Snapshot(SnapshotError::Damaged { .. })), "{error}");
@@ -235,7 +235,7 @@ fn a_bad_snapshot_beyond_the_log_is_missed() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let written = write(&mut store, &[(1, 1), (1, 2), (1, 3)]);
-    // A leader's: this log never held what it holds.
+    // A leader's snapshot, with a transaction that was never logged here.
     let mut leaders = written.clone();
     leaders.push((Position::new(2, 9), 209));
     let mut receiving = store.snapshots.receive(NodeId(3), Position::new(2, 9)).unwrap();
@@ -243,7 +243,7 @@ fn a_bad_snapshot_beyond_the_log_is_missed() {
     let installed = store.log.install(receiving.finish().unwrap(), Position::ZERO).unwrap();
     assert_eq!(lines(installed.read().unwrap()).unwrap(), leaders);
     drop(store);
-    // Its epoch was announced, but not promised: this server accepted no epoch 2.
+    // Epoch 2 is in currentEpoch.tmp, but was never accepted.
     assert!(matches!(refusal(&disk, SMALL), OpenError::Epochs { last: 2, accepted: 1, .. }));
     disk.put("version-2/acceptedEpoch", b"2");
     assert_eq!(history(&open(&disk.disk(), SMALL).unwrap()), leaders);
@@ -261,9 +261,9 @@ fn a_log_of_another_version_is_refused_by_its_name() {
     disk.put("version-2/log.100000003", b"ZKLG\0\0\0\x03\0\0\0\0\0\0\0\0what follows is framed otherwise");
     let error = refusal(&disk, SMALL);
     assert!(matches!(error, OpenError::Log(LogError::Version { version: 3, .. })), "{error}");
-    // It was left as it is, and is refused again.
+    // The file is not modified, so a retry fails too.
     let error = refusal(&disk, SMALL);
-    assert!(error.to_string().contains("log.100000003 is a log of version 3"), "{error}");
+    assert!(error.to_string().contains("log.100000003 has log format version 3"), "{error}");
     disk.remove("version-2/log.100000003").unwrap();
     assert_eq!(history(&open(&disk.disk(), SMALL).unwrap()), written);
 }
@@ -274,7 +274,7 @@ fn a_file_under_a_name_that_nobody_gives_is_left_alone() {
     disk.create_dir("version-2").unwrap();
     disk.put("version-2/log.0000001", b"somebody's copy");
     let mut store = open(&disk.disk(), SMALL).unwrap();
-    // What the snapshot holds is removed from the log, file by file.
+    // Create enough snapshots for log files to be purged.
     let mut written = write(&mut store, &[(1, 1), (1, 2), (1, 3)]);
     for index in 4..10 {
         snapshot(&mut store, &written);
@@ -298,7 +298,7 @@ fn what_a_leaders_snapshot_is_followed_by_is_left() {
     assert_eq!((progress.taken, progress.whole), (length, true));
     let sealed = receiving.finish().unwrap();
     assert_eq!(lines(sealed.read().unwrap()).unwrap(), held);
-    // What a leader sends is what a learner gets.
+    // Sending the snapshot reproduces the received bytes.
     let durable = sealed.publish().unwrap();
     let mut reader = store.snapshots.open_for_sending(durable.position()).unwrap();
     let mut again = Vec::new();
@@ -308,7 +308,7 @@ fn what_a_leaders_snapshot_is_followed_by_is_left() {
     assert_eq!(again, body(&held));
     let none = store.snapshots.open_for_sending(Position::new(9, 9)).map(|_| ());
     assert!(matches!(none, Err(SnapshotError::NoSuch { .. })));
-    // Nonsense is refused before it is believed.
+    // Malformed input is rejected on receipt.
     let mut receiving = store.snapshots.receive(NodeId(3), Position::new(1, 1)).unwrap();
     assert!(matches!(receiving.write(&[0xff; 64]), Err(SnapshotError::Damaged { .. })));
     receiving.discard().unwrap();
@@ -335,7 +335,7 @@ fn old_snapshots_and_the_logs_before_them_go() {
 
 #[test]
 fn a_gap_that_a_snapshot_covers_begins_the_history_anew() {
-    // Java's learner goes on in the same file after a snapshot from its leader.
+    // A Java learner keeps appending to the same file after receiving a snapshot.
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let mut written = write(&mut store, &[(1, 1), (1, 2), (1, 8), (1, 9), (3, 1)]);
@@ -345,7 +345,7 @@ fn a_gap_that_a_snapshot_covers_begins_the_history_anew() {
     assert_eq!((*before, *after), (Position::new(1, 2), Position::new(1, 8)));
     written.insert(2, (Position::new(1, 7), 107));
     let store = {
-        // Its snapshot is put there as Java would have.
+        // Add the snapshot that Java would have written.
         let other = MemoryDisk::new();
         let store = open(&other.disk(), SMALL).unwrap();
         let writer = store.snapshots.take(Position::new(1, 7)).unwrap();
@@ -362,7 +362,7 @@ fn a_transaction_that_was_logged_twice_counts_once() {
     let disk = MemoryDisk::new();
     let written = write(&mut open(&disk.disk(), SMALL).unwrap(), &[(1, 1), (1, 2), (1, 3)]);
     let first = disk.bytes("version-2/log.100000001");
-    // The last two again, in a file of their own.
+    // Duplicate the last two records in a second file.
     let mut again = first[..16].to_vec();
     let record = (first[16..].iter().rposition(|&byte| byte == b'B').unwrap() + 1) / 3;
     again.extend_from_slice(&first[16 + record..16 + 3 * record]);
@@ -370,7 +370,7 @@ fn a_transaction_that_was_logged_twice_counts_once() {
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(history(&store), written);
     drop(store);
-    // Two transactions of one zxid are not one logged twice.
+    // Different transactions with the same zxid are not duplicates.
     disk.put("version-2/log.100000002", &{
         let other = MemoryDisk::new();
         let mut store = open(&other.disk(), SMALL).unwrap();
@@ -396,7 +396,7 @@ fn epochs_that_do_not_fit_are_refused_and_interrupted_ones_completed() {
     assert_eq!(disk.bytes("version-2/currentEpoch"), b"3");
     disk.put("version-2/acceptedEpoch", b"2");
     assert!(matches!(refusal(&disk, SMALL), OpenError::Epochs { .. }));
-    // Those of a server that stood alone are not there.
+    // A standalone Java server has no epoch files.
     disk.remove("version-2/acceptedEpoch").unwrap();
     disk.remove("version-2/currentEpoch").unwrap();
     let promise = open(&disk.disk(), SMALL).unwrap().recovered.promise;
@@ -421,7 +421,7 @@ fn a_cut_goes_back_over_files() {
     assert_eq!(store.log.last(), after);
     let read = store.log.reader().read(0, u64::MAX, 10_000).unwrap();
     assert_eq!(read.iter().map(line).collect::<Vec<_>>(), written[..3]);
-    // It is durable at once: nothing that was cut may follow what comes next.
+    // Truncation is durable without a sync, so truncated entries cannot reappear after new ones.
     let store = open(&disk.after_the_worst_power_failure().disk(), SMALL).unwrap();
     assert_eq!(history(&store), written[..3]);
 }

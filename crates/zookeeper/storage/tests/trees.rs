@@ -1,4 +1,4 @@
-//! Folders of ZooKeeper's as the trees that they hold.
+//! Helpers that load a tree from a ZooKeeper data directory.
 
 use consensus::{Entry, Position, StateMachine};
 use std::path::Path;
@@ -29,7 +29,7 @@ pub(crate) fn restore(snapshot: &PublishedSnapshot) -> Tree {
     Tree::restore_with(settings(), &mut std::iter::from_fn(|| reader.next_chunk().unwrap())).unwrap()
 }
 
-/// The tree that a folder holds. Each transaction says what the tree's digest is after it; every one of them is right.
+/// Restores the snapshot, replays the log, and asserts that every transaction's digest matches.
 pub(crate) fn tree(store: &OpenedStoreParts) -> Tree {
     let mut tree = restore(store.newest.as_ref().unwrap());
     let reader = store.log.reader();
@@ -49,7 +49,7 @@ pub(crate) fn tree(store: &OpenedStoreParts) -> Tree {
 
 pub(crate) fn apply(tree: &mut Tree, entry: &Entry) {
     let txn = zookeeper_wire::txn::decode(&entry.data).unwrap();
-    assert_eq!(zookeeper_wire::txn::encode(&txn), entry.data, "nothing is lost by reading");
+    assert_eq!(zookeeper_wire::txn::encode(&txn), entry.data, "transaction must round-trip");
     let _answer = tree.apply(entry.position, txn, &mut Vec::new());
 }
 
@@ -57,8 +57,8 @@ pub(crate) fn exists(tree: &Tree, path: &str) -> bool {
     tree.stat(path).is_some()
 }
 
-/// Java needs a library of the system's for it, so this one was packed once for all: by 3.8.0, after `create /n<i>` with `some-data-`
-/// 30 i + 1 times for i up to 20.
+/// Java needs a native library for snappy, so this test uses a fixture. ZooKeeper 3.8.0 wrote it after `create /n<i>` with
+/// `some-data-` repeated 30 i + 1 times, for i in 0..=20.
 #[test]
 fn a_snapshot_that_java_packed_with_snappy_is_read() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
 //! Appends to the current log file.
 //!
-//! It is made longer ahead by the rule of Java's (FilePadding), which costs nothing but a length, and real zeros are written a step
-//! ahead of the records, so that most syncs have no metadata to write. Its head is durable before the first record is written.
+//! The file is extended sparsely, following Java's padding rule (FilePadding). Zeros are also physically written a short distance
+//! ahead of the records, so most syncs write no metadata. The header is durable before the first record is written.
 
 use super::mark::{self, MARK, SECTOR};
 use super::record::{HEAD, OVERHEAD, RECORD_HEAD, encode, head};
@@ -11,10 +11,10 @@ use consensus::{Entry, Position};
 use std::sync::Arc;
 use storage::{Disk, DiskOperation, Fault, File, fault};
 
-/// A file is made longer when its records come so close to its end (FilePadding).
+/// The file is extended when the records come within this many bytes of its end (FilePadding).
 const CLOSE: u64 = 4096;
 
-/// A buffer that grew above this for one batch is not kept.
+/// Maximum write buffer capacity retained between batches.
 const BUFFER_KEPT: usize = 4 << 20;
 
 /// The writer of the current log file.
@@ -23,21 +23,21 @@ pub(super) struct Appender {
     options: Options,
     number: u64,
     file: Arc<File>,
-    /// Behind the last record that was written.
+    /// End offset of the last written record.
     written: u64,
-    /// Records on their way, which go there.
+    /// Encoded records to be written at `written`.
     buffer: Vec<u8>,
     pending: Vec<WrittenRecord>,
-    /// Up to where everything is durable.
+    /// Offset up to which the file is durable.
     synced: u64,
-    /// The file's length, and up to where its zeros were really written.
+    /// The file's length. Zeros are physically written only up to `zeroed`.
     length: u64,
     zeroed: u64,
-    /// Behind the last mark, if there is one.
+    /// End offset of the last sync mark, or 0.
     marked: u64,
 }
 
-/// A record that was written.
+/// The position and byte range of a record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WrittenRecord {
     pub(super) position: Position,
@@ -46,11 +46,11 @@ pub(super) struct WrittenRecord {
 }
 
 impl Appender {
-    /// Begins the file whose first record will be `first`. Its head is durable when this returns.
+    /// Creates the file whose first record will be `first`, and syncs its header.
     pub(super) fn begin(disk: &Disk, options: Options, first: Position) -> Result<Appender, Fault> {
         let number = first.zxid();
         let path = log_path(number);
-        // One of that name may be left that was cut off before its first record.
+        // A file with this name may remain from a truncation before its first record.
         let file = create_anew(disk, &path)?;
         file.write_at(0, &head()).map_err(fault(disk, DiskOperation::Write, &path))?;
         let mut appender = Appender {
@@ -80,27 +80,27 @@ impl Appender {
         Arc::clone(&self.file)
     }
 
-    /// Whether an entry would make too much that is not synced.
+    /// Whether adding `entry` would exceed the limit on unsynced bytes.
     pub(super) fn is_full_for(&self, entry: &Entry) -> bool {
         let unsynced = self.end() - self.synced;
         unsynced > 0 && unsynced + (OVERHEAD + entry.data.len()) as u64 > self.options.batch_bytes as u64
     }
 
-    /// Adds a record to those on their way.
+    /// Buffers a record.
     pub(super) fn add(&mut self, entry: &Entry) {
         let offset = self.end();
         encode(&mut self.buffer, &entry.data);
         self.pending.push(WrittenRecord { position: entry.position, offset, end: self.end() });
     }
 
-    /// Writes the records on their way, all at once, and says which.
+    /// Writes all buffered records in one call and returns their locations.
     pub(super) fn flush(&mut self) -> Result<Vec<WrittenRecord>, Fault> {
         if self.pending.is_empty() {
             return Ok(Vec::new());
         }
         let end = self.end();
         self.lengthen(end)?;
-        // Behind the last record the next one's length has to read as zero. Room for a mark behind that spares a write.
+        // The length field after the last record must read as zero. Zeroing the sync mark's sector now saves a write.
         let room = mark::place(end) + SECTOR;
         let mut zeros = end;
         if room > self.zeroed {
@@ -118,9 +118,9 @@ impl Appender {
         Ok(std::mem::take(&mut self.pending))
     }
 
-    /// Makes what was written durable, and says so behind it.
+    /// Syncs the written records, then writes a sync mark after them.
     pub(super) fn sync(&mut self) -> Result<(), Fault> {
-        debug_assert!(self.pending.is_empty(), "what is to be synced was written");
+        debug_assert!(self.pending.is_empty(), "flush before sync");
         if self.synced == self.written {
             return Ok(());
         }
@@ -132,7 +132,7 @@ impl Appender {
         self.file.write_at(place, &mark).map_err(self.fault(DiskOperation::Write))
     }
 
-    /// No more records follow. What was written is durable by now; this makes the mark so, too.
+    /// Syncs the final sync mark. The records must already be durable.
     pub(super) fn end_file(self) -> Result<(), Fault> {
         self.sync_file()
     }
@@ -141,7 +141,7 @@ impl Appender {
         self.file.sync().map_err(self.fault(DiskOperation::Sync))
     }
 
-    /// Names the file only if something goes wrong: every write comes here.
+    /// Like [`disk_error`], but formats the path lazily because this is on the write path.
     fn fault(&self, action: DiskOperation) -> impl FnOnce(std::io::Error) -> Fault {
         move |error| fault(&self.disk, action, &log_path(self.number))(error)
     }
@@ -150,7 +150,7 @@ impl Appender {
         self.written + self.buffer.len() as u64
     }
 
-    /// Makes the file longer if records up to `end` would come close to its end.
+    /// Extends the file if `end` is within the padding threshold of its length.
     fn lengthen(&mut self, end: u64) -> Result<(), Fault> {
         let length = padded(end, self.length, self.options.preallocate_bytes);
         if length > self.length {
@@ -161,7 +161,7 @@ impl Appender {
     }
 }
 
-/// How long a file is to be that has records up to `end` (FilePadding.calculateFileSizeWithPadding).
+/// The padded length of a file whose records end at `end` (FilePadding.calculateFileSizeWithPadding).
 fn padded(end: u64, length: u64, step: u64) -> u64 {
     if step == 0 || end + CLOSE < length {
         length

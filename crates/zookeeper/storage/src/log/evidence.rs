@@ -6,26 +6,25 @@ use consensus::Position;
 use std::io;
 use storage::{File, ReadBuffer};
 
-/// Bytes looked at together.
+/// Bytes examined per step.
 const STRIDE: usize = 64 << 10;
-/// Bytes read at a time.
+/// Read buffer size.
 const WINDOW: usize = 4 * STRIDE;
-/// One stride that is empty.
 static ZEROS: [u8; STRIDE] = [0; STRIDE];
 
 /// The result of scanning a file after a given offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct TailScan {
-    /// The highest offset up to which a mark says that the file was durable; 0 if there is none.
+    /// The highest offset that a sync mark proves durable, or 0 if there is no mark.
     pub(super) marked: u64,
-    /// Where the last of the whole records begins that stand behind the place; 0 if there is none.
+    /// Offset of the last valid record in the tail, or 0 if there is none.
     pub(super) record: u64,
-    /// Behind the last byte that is not zero; the place itself if there is none.
+    /// End offset of the last nonzero byte, or the scan's start if there is none.
     pub(super) dirty: u64,
 }
 
-/// Searches the bytes of file `number` from `from` on for marks, and for records after `floor`. Stops early at a record that begins
-/// at or behind `far`: more need not be known. What was never written is not read: of the 64 MiB that each file reserves ahead that is nearly all.
+/// Scans file `number` from offset `from` for sync marks and for records after `floor`. Stops at the first record at or past
+/// `proof_offset`, which is conclusive. Skips holes, which make up most of a file's 64 MiB preallocation.
 pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Position, far: u64) -> io::Result<TailScan> {
     let mut evidence = TailScan { dirty: from, ..TailScan::default() };
     let (mut strides, mut records) = (ReadBuffer::of(file, WINDOW), ReadBuffer::of(file, STRIDE));
@@ -36,17 +35,17 @@ pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Po
             if written.is_empty() {
                 break;
             }
-            // A record may begin with zeros that were not written.
+            // A record's leading zeros may lie in a hole.
             at = at.max(written.start.saturating_sub(SECTOR) / SECTOR * SECTOR);
         }
-        // Marks stand at the beginning of sectors, so none crosses from one stride into the next.
+        // Sync marks are sector-aligned, so they never span two strides.
         let end = (at / SECTOR * SECTOR + STRIDE as u64).min(length);
         let stride = strides.at(at, (end - at) as usize)?;
         if stride.is_empty() {
             break;
         }
         let mut next = at + stride.len() as u64;
-        // Most of them are zeros, written ahead: they are compared, not counted.
+        // Fast path: most strides are preallocated zeros, which a slice comparison skips quickly.
         if *stride != ZEROS[..stride.len()]
             && let Some(last) = stride.iter().rposition(|&byte| byte != 0)
         {
@@ -66,7 +65,7 @@ pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Po
                     if place >= far {
                         return Ok(evidence);
                     }
-                    // Marks within a record are bytes like any other.
+                    // Skip the record, so that its payload cannot be mistaken for a sync mark.
                     let end = offset as u64 + record.size();
                     evidence.dirty = evidence.dirty.max(at + end);
                     if end > stride.len() as u64 {
@@ -77,7 +76,7 @@ pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Po
                 } else {
                     offset += 1;
                     if offset > last {
-                        // Only zeros follow. A record among them begins so late that its length is in the next stride.
+                        // The rest is zeros, so a record can start here only if its length field is in the next stride.
                         offset = offset.max(stride.len().saturating_sub(RECORD_HEAD));
                     }
                 }
@@ -88,11 +87,11 @@ pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Po
     Ok(evidence)
 }
 
-/// Whether a record could begin with these bytes, as far as can be told cheaply: a checksum of 32 bits in 64, and a length.
+/// A cheap filter for record headers: a 32-bit checksum in a 64-bit field, followed by a length.
 #[inline]
 fn could_begin(bytes: &[u8]) -> bool {
     match bytes {
-        // At the end of a stride less is known.
+        // A header that is cut off by the end of the stride cannot be ruled out.
         [0, 0, 0, 0, rest @ ..] => rest.first_chunk() != Some(&[0; 8]),
         _ => bytes.len() < 4,
     }

@@ -6,26 +6,26 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use storage::File;
 
-/// At most about so many bytes of records lie between two points.
+/// Approximate maximum distance between two index points.
 pub(super) const POINT_BYTES: u64 = 16 << 10;
 
-/// A record at a known place.
+/// The location of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct IndexPoint {
     pub(super) position: Position,
-    /// The file, by the zxid in its name.
+    /// The zxid in the file's name.
     pub(super) file: u64,
     pub(super) offset: u64,
 }
 
-/// A file, and how far it has been written.
+/// A file and the end offset of its records.
 #[derive(Debug)]
 struct FileWithWrittenEnd<F> {
     file: Arc<F>,
     end: u64,
 }
 
-/// Records to read: all between two places of a file.
+/// A byte range of records to read.
 #[derive(Debug)]
 pub(super) struct LogFileRange<F = File> {
     pub(super) number: u64,
@@ -34,32 +34,32 @@ pub(super) struct LogFileRange<F = File> {
     pub(super) end: u64,
 }
 
-/// The points of a log, and the files that they point into.
+/// The index points of a log and the files that they refer to.
 #[derive(Debug)]
 pub(super) struct Index<F = File> {
-    /// What the log begins after. Nothing tells whether anything is missing before it: each epoch counts from 1.
+    /// The position preceding the first entry. Zxids alone cannot reveal a gap before it, because the counter restarts in each
+    /// epoch.
     base: Position,
     files: SmallMap<u64, FileWithWrittenEnd<F>>,
     points: VecDeque<IndexPoint>,
 }
 
 impl<F> Index<F> {
-    /// The index of a log that begins after `base`, without entries.
+    /// Creates an empty index that starts after `base`.
     pub(super) fn new(base: Position) -> Index<F> {
         Index { base, files: SmallMap::new(), points: VecDeque::new() }
     }
 
-    /// What the log begins after.
     pub(super) fn base(&self) -> Position {
         self.base
     }
 
-    /// A file from which transactions can be read from now on, in place of one of that number.
+    /// Makes a file available to readers, replacing any file with the same number.
     pub(super) fn add_file(&mut self, number: u64, file: Arc<F>) {
         self.files.insert(number, FileWithWrittenEnd { file, end: HEAD });
     }
 
-    /// A record was written to the last file.
+    /// Indexes a record appended to the last file.
     pub(super) fn append(&mut self, position: Position, file: u64, offset: u64, end: u64) {
         let near = |point: &IndexPoint| point.file == file && offset - point.offset < POINT_BYTES;
         if !self.points.back().is_some_and(near) {
@@ -68,12 +68,12 @@ impl<F> Index<F> {
         self.extend(file, end);
     }
 
-    /// The last file has records up to `end`, none of which is news.
+    /// Advances a file's end offset without adding a point, as for a duplicate record.
     pub(super) fn extend(&mut self, file: u64, end: u64) {
-        self.files.get_mut(&file).expect("records are in files").end = end;
+        self.files.get_mut(&file).expect("file is indexed").end = end;
     }
 
-    /// What is before the file `number` is gone: the log begins after `base`.
+    /// Drops the files before `number`. The log then starts after `base`.
     pub(super) fn cut(&mut self, number: u64, base: Position) {
         self.base = base;
         self.files.retain(|&other, _| other >= number);
@@ -82,7 +82,7 @@ impl<F> Index<F> {
         }
     }
 
-    /// The file `number` and those after it are gone.
+    /// Drops file `number` and all later files.
     pub(super) fn truncate(&mut self, number: u64) {
         self.files.retain(|&other, _| other < number);
         while self.points.back().is_some_and(|point| point.file >= number) {
@@ -90,7 +90,7 @@ impl<F> Index<F> {
         }
     }
 
-    /// The last file was cut after `last`, and is another file now.
+    /// Replaces the last file with a copy that was truncated after `last`.
     pub(super) fn replace(&mut self, number: u64, file: Arc<F>, end: u64, last: Position) {
         self.files.insert(number, FileWithWrittenEnd { file, end });
         while self.points.back().is_some_and(|point| point.position > last) {
@@ -98,14 +98,14 @@ impl<F> Index<F> {
         }
     }
 
-    /// The last point at or before `position`; the first of all if there is none.
+    /// The last point at or before `position`, or else the first point.
     pub(super) fn before(&self, position: Position) -> Option<IndexPoint> {
         let after = self.points.partition_point(|point| point.position <= position);
         self.points.get(after.saturating_sub(1)).copied()
     }
 
-    /// The spans to read for the transactions from the last one at or before `first` on. Empty if the log begins later, because the caller assumes
-    /// that the result has no gap.
+    /// Returns the ranges to read, starting at or before `first`. Empty if the log starts later, because the caller assumes that
+    /// the result has no gap.
     pub(super) fn plan(&self, first: Position) -> Vec<LogFileRange<F>> {
         let Some(start) = self.before(first).filter(|_| first >= self.base) else { return Vec::new() };
         let stretch = |(&number, held): (&u64, &FileWithWrittenEnd<F>)| {
@@ -124,7 +124,7 @@ mod tests {
         Position::new(1, index)
     }
 
-    /// Files of ten records of 10 KiB each.
+    /// Three files, each with ten 10 KiB records.
     fn index() -> Index<()> {
         let mut index = Index::new(at(0));
         for number in [1, 11, 21] {
@@ -155,7 +155,7 @@ mod tests {
         let mut index = index();
         index.cut(11, at(10));
         assert_eq!(plan(&index, 10), [(11, 16), (21, 16)]);
-        // What follows the fourth is not all there any more.
+        // Some entries after index 4 were compacted.
         assert_eq!(plan(&index, 4), []);
         index.truncate(21);
         assert_eq!(plan(&index, 40), [(11, 16 + 8 * 10_240)]);

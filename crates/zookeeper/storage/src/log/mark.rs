@@ -1,4 +1,4 @@
-//! A mark that records how much of the file was durable. It is written in the zeros after the last record.
+//! Sync marks, which record how much of a file is durable. A mark is written into the padding after the last record.
 //!
 //! ```text
 //!   │ record │ record │ zeros  │ mark: magic, file u64, upto u64, CRC-32C u32 │ zeros …
@@ -6,25 +6,24 @@
 //!                     upto     the next sector that leaves room for a record's length
 //! ```
 //!
-//! After each sync the log says so here, without syncing that. Java reads nothing behind a record whose length is zero, and neither
-//! writes to files of others, so to Java the mark is not there. Who writes the next records writes over it.
+//! A mark is written after each sync but is not itself synced, and later records overwrite it. Marks are invisible to Java, which
+//! stops reading at a zero record length and never appends to existing files.
 
 use super::record::RECORD_HEAD;
 
-/// Bytes of a mark.
 pub(super) const MARK: usize = 28;
 
-/// The smallest piece that a disk writes whole.
+/// Size of an atomic disk write.
 pub(super) const SECTOR: u64 = 512;
 
 const MAGIC: [u8; 8] = *b"QUORMRK\n";
 
-/// Where the mark stands that says that everything before `end` is durable.
+/// Offset of the mark that covers the records before `end`.
 pub(super) fn place(end: u64) -> u64 {
     (end + RECORD_HEAD as u64).next_multiple_of(SECTOR)
 }
 
-/// The mark of a file that is durable up to byte `upto`.
+/// Encodes a mark stating that `file` is durable up to offset `upto`.
 pub(super) fn encode(file: u64, upto: u64) -> [u8; MARK] {
     let mut mark = [0; MARK];
     mark[..8].copy_from_slice(&MAGIC);
@@ -35,7 +34,7 @@ pub(super) fn encode(file: u64, upto: u64) -> [u8; MARK] {
     mark
 }
 
-/// What a mark of this file says, if these bytes are one.
+/// Returns the durable offset if `bytes` starts with a valid mark for `file`.
 pub(super) fn decode(file: u64, bytes: &[u8]) -> Option<u64> {
     let mark = bytes.get(..MARK).filter(|mark| mark.starts_with(&MAGIC))?;
     let upto = u64::from_be_bytes(mark[16..24].try_into().ok()?);

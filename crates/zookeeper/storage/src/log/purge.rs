@@ -1,8 +1,8 @@
-//! Purges unneeded files: snapshots older than the newest few, and the log files that only those needed (`PurgeTxnLog`).
+//! Purges old snapshots and the log files that only they need (`PurgeTxnLog`).
 //!
-//! A disk may forget removals in any order when power fails, and zxids do not tell whether anything is missing between two epochs. So files go one by one,
-//! the oldest first, and each is gone for good before the next one goes: whatever is left is the end of the history, without a gap. Snapshots go before the
-//! log, since they tell where a leader's snapshot filled a gap in it.
+//! A power failure may undo any subset of unsynced removals, and zxids cannot reveal a gap between two epochs. Files are
+//! therefore removed oldest first, with a sync after each, so a contiguous suffix of the history always remains. Snapshots are
+//! removed before log files, because they show where a leader's snapshot covered a gap in the log.
 
 use super::{Log, LogFile, numbers};
 use crate::directory::{log_path, sync_folder};
@@ -11,19 +11,19 @@ use std::io;
 use storage::{Disk, DiskOperation, Fault, fault};
 
 impl Log {
-    /// Removes the oldest file that nobody needs, durably, and says which that was. `None`: there is none, or all are to be kept.
+    /// Durably removes the oldest obsolete file and returns its path. Returns `None` if there is none or purging is disabled.
     ///
-    /// If a file cannot be removed the log is as good as before.
+    /// The log remains usable if a file cannot be removed.
     pub fn purge(&mut self) -> Result<Option<String>, Fault> {
         let Some(keep) = self.options.snapshots_kept else { return Ok(None) };
         let Some(oldest) = self.snapshots.oldest_of_newest(keep, &self.damaged)? else { return Ok(None) };
-        // Those that look whole may not be. This server was started from one that is, or has written one since.
+        // The trailer check can miss corruption, so always retain the last snapshot that this server loaded or wrote.
         let oldest = oldest.min(self.whole);
         if let Some(path) = self.snapshots.first_before(oldest)? {
             return self.remove_old(&self.snapshots.disk().clone(), &path).map(Some);
         }
         let names = numbers(&self.disk)?;
-        // The last file that begins at or before the snapshot may hold what follows it.
+        // The last file that starts at or before the snapshot may contain later transactions.
         let needed = names.iter().rposition(|&number| Position::from_zxid(number) <= oldest).unwrap_or(0);
         if needed == 0 {
             return Ok(None);
@@ -32,19 +32,19 @@ impl Log {
         self.remove_old(&self.disk.clone(), &log_path(names[0])).map(Some)
     }
 
-    /// Nothing before this file is read any more.
+    /// Stops serving reads from the files before `number`.
     fn begin_with(&mut self, number: u64) {
         let files = self.files.len();
         self.files.retain(|file| file.number >= number);
         if let Some(LogFile { first, .. }) = self.files.first().filter(|_| self.files.len() < files) {
             self.base = first.before_zxid();
         }
-        self.index.lock().expect("the index is sound").cut(number, self.base);
+        self.index.lock().expect("index lock poisoned").cut(number, self.base);
     }
 
     fn remove_old(&mut self, disk: &Disk, path: &str) -> Result<String, Fault> {
         match disk.remove(path) {
-            // ZooKeeper's zkCleanup.sh was faster.
+            // ZooKeeper's zkCleanup.sh may have removed it already.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             removed => removed.map_err(fault(disk, DiskOperation::Remove, path))?,
         }

@@ -9,13 +9,13 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use storage::{Disk, DiskOperation, Fault, ReadBuffer};
 
-/// Bytes read at a time: little more than the stretch between two points of the index.
+/// Read buffer size, enough to cover the distance between two index points.
 const WINDOW: usize = 2 * POINT_BYTES as usize;
 
-/// Reads entries from the log, also while it is being written. Clones read the same log.
+/// A cloneable handle that reads entries concurrently with the writer.
 ///
-/// What is read was written, synced or not, and its checksums are right. It is what the log said at one moment of the call: entries
-/// that were cut off before the call are never returned.
+/// Reads verify checksums and include unsynced entries. Each result reflects the log at a single instant during the call, so
+/// entries removed before the call are never returned.
 pub struct LogReader {
     disk: Disk,
     index: Arc<Mutex<Index>>,
@@ -32,25 +32,27 @@ impl LogReader {
         LogReader { disk, index }
     }
 
-    /// What the log begins after.
+    /// The position preceding the first entry.
     pub fn base(&self) -> Position {
-        self.index.lock().expect("the index is sound").base()
+        self.index.lock().expect("index lock poisoned").base()
     }
 
-    /// The entries from zxid `first` to zxid `last` in order, beginning with the last one at or before `first`, or with the log's
-    /// first if that is the very next; cut short before `budget` bytes of data after `first` are exceeded, but not before the first
-    /// entry there: who asks on from the last entry of the answer always gets further. Empty if the log holds nothing in that range,
-    /// or begins so late that something may be missing. What [`consensus::Fetch`] asks for.
+    /// Reads the entries from zxid `first` to zxid `last`, as [`consensus::Fetch`] requires.
+    ///
+    /// The result starts with the last entry at or before `first`, or with the log's first entry if that directly follows
+    /// `first`. Entries after `first` are limited to `budget` bytes of data, but the first of them is always included, so a
+    /// caller that resumes from the last returned entry makes progress. The result is empty if the range has no entries, or if
+    /// the log starts too late to rule out a gap.
     ///
     /// # Errors
     ///
-    /// The disk failed, or gave back other bytes than were written ([`io::ErrorKind::InvalidData`]).
+    /// Fails on an I/O error or a corrupt record ([`io::ErrorKind::InvalidData`]).
     pub fn read(&self, first: u64, last: u64, budget: usize) -> Result<Vec<Entry>, Fault> {
         let (first, last) = (Position::from_zxid(first), Position::from_zxid(last));
-        let plan = self.index.lock().expect("the index is sound").plan(first);
+        let plan = self.index.lock().expect("index lock poisoned").plan(first);
         let mut found =
             EntryCollector { first, last, entries: Vec::new(), newest: None, progress: false, left: budget, full: false };
-        // No bytes that the plan leads to are ever written over, so this is what the log said when it was made.
+        // The planned records are never overwritten, so the result reflects the log at planning time.
         for stretch in &plan {
             found.read(stretch).map_err(|source| {
                 let path = self.disk.describe(&log_path(stretch.number));
@@ -68,10 +70,10 @@ impl LogReader {
 struct EntryCollector {
     first: Position,
     last: Position,
-    /// Until one after `first` is met: only the last one before that.
+    /// Contains at most one entry at or before `first`.
     entries: Vec<Entry>,
     newest: Option<Position>,
-    /// Whether one after `first` was met.
+    /// Whether an entry after `first` has been collected.
     progress: bool,
     left: usize,
     full: bool,
@@ -84,7 +86,7 @@ impl EntryCollector {
         while offset < stretch.end && !self.full {
             let record = record::at(&mut window, offset, stretch.end, Position::ZERO)?;
             let record = record.ok_or_else(|| {
-                io::Error::new(io::ErrorKind::InvalidData, format!("the record at byte {offset} is not what was written there"))
+                io::Error::new(io::ErrorKind::InvalidData, format!("corrupt record at byte {offset}"))
             })?;
             offset += record.size();
             self.take(record.position, record.payload);
@@ -103,7 +105,7 @@ impl EntryCollector {
         }
         self.newest = Some(position);
         if position <= self.first {
-            // The last of these is where the answer begins. It is not what was asked for, so it takes nothing of the budget.
+            // Keep only the last such entry. It anchors the result and does not count against the budget.
             self.entries.clear();
         } else if payload.len() > self.left && self.progress {
             self.full = true;
@@ -116,7 +118,7 @@ impl EntryCollector {
     }
 }
 
-/// A record as an entry.
+/// Converts a record to an entry.
 pub(super) fn entry(position: Position, payload: &[u8]) -> Entry {
     Entry { position, kind: EntryKind::Command, data: Bytes::copy_from_slice(payload) }
 }

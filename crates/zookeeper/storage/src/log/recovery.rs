@@ -1,35 +1,40 @@
-//! Reads the log when a server starts.
+//! Transaction log recovery at startup.
 //!
 //! ```text
-//!   1. read the files in order of the zxid in their names, the records of each until one is not whole; but not those that are older than
-//!      the newest snapshot, except the last of them, for servers that lag
-//!   2. ask the evidence behind that place: was a record there durable once?     yes → damage: refuse, change nothing;
-//!      or pass the file over, if the newest snapshot holds all that it can hold
-//!   3. see whether each transaction follows from the one before it; a gap is fine only if the newest snapshot covers it, and the
-//!      history begins anew behind it
-//!   4. cut the torn tail: write zeros over the rest of the last file; remove last files without a record, and set aside what stands in them
-//!   5. write the records again that nothing says were durable, and sync
+//!   1. read the files in zxid order, each up to its first invalid record; skip files older than the newest snapshot, except for the
+//!      most recent ones, which lagging followers may need
+//!   2. scan each tail; if a record there was ever durable, report corruption and modify nothing, or skip the file if the newest
+//!      snapshot covers it
+//!   3. check that zxids are contiguous; a gap is allowed only if the newest snapshot covers it, and the log then starts after it
+//!   4. truncate the torn tail: zero the rest of the last file; remove trailing files without a record and set aside their contents
+//!   5. rewrite and sync the records that are not proven durable
 //! ```
 //!
-//! **What Java leaves.** A start of Java's begins a new file and leaves what was torn in the old one; so does ours, but for the torn
-//! bytes. A learner that received a snapshot goes on in the same file, so there may be a gap within it; between two epochs only that
-//! snapshot tells of it. TRUNC cuts a file where a record ends, zeros and all.
+//! # Files written by Java
 //!
-//! **What is torn and what is damaged.** The format has a checksum for each record, and nothing that says that a record was once
-//! durable. So this is what tells:
+//! After a restart, Java starts a new file and leaves the torn tail in the old one; Quorate also starts a new file, but erases
+//! the tail. A Java learner keeps appending to the same file after receiving a snapshot, so a file may contain a gap. If the gap
+//! is between two epochs, only that snapshot reveals it. TRUNC truncates a file at a record boundary, including its padding.
 //!
-//! - a mark behind the place ([`super::mark`]): it was durable if the mark says so;
-//! - zxids: within an epoch they have no gaps, so nothing is lost before a file that continues where the last one stopped, and
-//!   something is before one that does not;
-//! - in a file of ours, a whole record that begins more than a batch further on ([`Options::batch_bytes`]): more is never written
-//!   unsynced, so this one was durable;
-//! - in a file of Java's, any whole record further on, since its batches have no bound. (Java refuses such a file, too, unless the
-//!   place looks like the end.) And, as for Java, a record there that has its end and another checksum;
-//! - anything at all in a file without a head, which is durable before the first record is written.
+//! # Torn tail or corruption
 //!
-//! **What cannot be told apart** from a torn tail, and is cut, with a word in the log: damage that takes the end of the last record along in
-//! Java's last file, or in an earlier one if the next begins with another epoch; and in ours, damage to the last batch if power failed before
-//! the mark behind it reached the disk, or before it did again after the next batch had been written over it.
+//! The format has per-record checksums but does not record which records were durable. An invalid record counts as corruption if:
+//!
+//! - a later sync mark ([`super::mark`]) covers it;
+//! - the next file does not continue at the next zxid, since zxids are contiguous within an epoch;
+//! - in a Quorate file, a valid record starts more than [`Options::batch_bytes`] later, the limit on unsynced data;
+//! - in a Java file, whose batches are unbounded, any valid record follows (Java also rejects this, unless the invalid record
+//!   looks like EOF), or the record has a terminator but a wrong checksum, as in Java;
+//! - the file has data but no header, since the header is synced before the first record.
+//!
+//! # Limitations
+//!
+//! These cases are indistinguishable from a torn tail, and are truncated with a warning:
+//!
+//! - in a Java file, corruption that destroys the last record's terminator, if the file is the last one or the next starts a new
+//!   epoch;
+//! - in a Quorate file, corruption of the last batch, if power failed before its sync mark reached the disk, or after the next
+//!   batch overwrote the mark and before a new one reached the disk.
 //!
 //! [`Options::batch_bytes`]: crate::Options::batch_bytes
 
@@ -48,46 +53,45 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use storage::{Disk, DiskOperation, Fault, File, ReadBuffer, fault, write_again, write_zeros};
 
-/// Bytes read at a time: most files of a server that is often restarted are shorter.
+/// Read buffer size. Most files of a frequently restarted server are smaller.
 const WINDOW: usize = 256 << 10;
 
 /// A recovered log. All of it is durable.
 pub(super) struct RecoveredLog {
-    /// Those that hold what follows `base`.
+    /// The files that contain the entries after `base`.
     pub(super) files: Vec<LogFile>,
     pub(super) index: Arc<Mutex<Index>>,
     pub(super) base: Position,
     /// The last transaction; `base` if there is none.
     pub(super) last: Position,
-    /// The entry before the first of `tail`.
+    /// The position preceding `tail`.
     pub(super) before: Position,
     pub(super) tail: Vec<Entry>,
-    /// What was passed over, removed or cut off.
+    /// Files that were skipped, removed or truncated.
     pub(super) warnings: Vec<Warning>,
 }
 
-/// A log file as it was found on disk.
+/// A log file before recovery.
 struct FoundSegment {
     number: u64,
     file: Arc<File>,
     length: u64,
     author: Option<WrittenBy>,
-    /// The version that its head names, if it is not ours.
+    /// The header's format version, if it is unsupported.
     version: Option<i32>,
 }
 
-/// The end of a file's records, and what was found after it.
+/// The end offset of a file's records, and the scan of its tail.
 struct EndOfRecords {
     offset: u64,
     evidence: TailScan,
 }
 
-/// Whether there are log files at all.
 pub(crate) fn any(disk: &Disk) -> Result<bool, Fault> {
     Ok(!numbers(disk)?.is_empty())
 }
 
-/// Reads the log that goes with these snapshots, of which `newest` is the newest whole one, and mends what a crash may leave behind.
+/// Recovers the log and repairs the effects of a crash. `newest` is the newest valid one of `snapshots`.
 pub(super) fn recover(
     disk: &Disk,
     snapshots: &[Position],
@@ -105,8 +109,8 @@ pub(super) fn recover(
         match read(&mut walk, file, later, batch_bytes) {
             Ok(end) => ends.push(Some(end)),
             Err(error @ LogError::Fault(_)) => return Err(error),
-            // The newest snapshot holds all that this file does, since the next one begins with what follows at the latest. Java does not
-            // even open it (FileTxnIterator.init).
+            // The next file starts no later than the first transaction after the snapshot, so the snapshot covers this file. Java
+            // does not even open it (FileTxnIterator.init).
             Err(error) if later.first().is_some_and(|next| next.number <= newest.zxid() + 1) => {
                 walk.restart(newest);
                 ends.push(None);
@@ -121,11 +125,11 @@ pub(super) fn recover(
     Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), warnings })
 }
 
-/// Which file is the first to be read. The newest snapshot holds all that is in those before one that begins with what follows it at the latest.
-/// Nobody but a server that lags needs them, and one that lags far is sent a snapshot: so the last of them are read until they have `bytes`.
+/// Returns the index of the first file to read. Files covered by the newest snapshot are needed only by lagging followers, and a
+/// follower that is far behind gets a snapshot, so only about `bytes` of them are included.
 fn first_read(disk: &Disk, listed: &[FoundSegment], newest: Position, bytes: u64) -> Result<usize, Fault> {
     let mut first = listed.iter().rposition(|file| file.number <= newest.zxid() + 1).unwrap_or(0);
-    // Files at the end that a crash left empty go, and then the one before them is the last.
+    // Trailing files that a crash left empty will be removed, so start at a file that has records.
     while first > 0 && first_of(disk, &listed[first..])?.is_none() {
         first -= 1;
     }
@@ -138,7 +142,7 @@ fn first_read(disk: &Disk, listed: &[FoundSegment], newest: Position, bytes: u64
     Ok(first)
 }
 
-/// How much of a file was ever written.
+/// Size of a file, excluding holes.
 fn written(file: &File) -> io::Result<u64> {
     let (mut sum, mut at) = (0, 0);
     loop {
@@ -151,7 +155,7 @@ fn written(file: &File) -> io::Result<u64> {
     }
 }
 
-/// Reads a file, and looks at what stands behind its records. `later` are those after it.
+/// Reads a file's records and checks its tail. `later` contains the subsequent files.
 fn read(
     walk: &mut LogScanner<'_>,
     file: &FoundSegment,
@@ -190,13 +194,13 @@ fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
     numbers(disk)?.into_iter().map(look).collect()
 }
 
-/// The numbers of all log files, ascending, whether they count or not.
+/// Returns the starting zxids of all log files in ascending order, including obsolete files.
 pub(super) fn numbers(disk: &Disk) -> Result<Vec<u64>, Fault> {
     let names = disk.list(FOLDER).map_err(fault(disk, DiskOperation::List, FOLDER))?;
     let mut numbers: Vec<u64> = names
         .iter()
         .filter_map(|name| directory::log_zxid(name).filter(|number| directory::path(name) == log_path(*number)))
-        // Another name for a number is neither ours nor Java's.
+        // Ignore non-canonical names.
         .collect();
     numbers.sort_unstable();
     Ok(numbers)
@@ -216,7 +220,7 @@ fn first_of(disk: &Disk, files: &[FoundSegment]) -> Result<Option<Position>, Fau
     Ok(None)
 }
 
-/// Whether something was durable behind the place where the records of a file end.
+/// Whether any data after `end`, the end of the file's valid records, was once durable.
 fn was_durable(
     file: &FoundSegment,
     end: u64,
@@ -227,12 +231,12 @@ fn was_durable(
 ) -> bool {
     match (last, next) {
         _ if evidence.marked > end => true,
-        // What was there came again, in the next file.
+        // The next file continues without a gap, so nothing is lost.
         (Some(last), Some(next)) if next.zxid() <= last.zxid() + 1 => false,
-        // The process that began the next file had marked the end of this one. A torn write may lie between the end and the mark.
+        // The process that started the next file marked the end of this one. A torn write may lie between the end and the mark.
         (_, Some(_)) if evidence.marked == end && evidence.record < mark::place(end) => false,
         (_, Some(_)) => evidence.record > 0,
-        // In a file of ours the head is durable before the first record is written. Java refuses such a file of its own, too.
+        // Quorate syncs the header before the first record. Java also rejects a file without a header.
         (_, None) if file.author.is_none() => evidence.dirty > 0,
         (_, None) => evidence.record >= far && evidence.record > 0,
     }
@@ -241,9 +245,9 @@ fn was_durable(
 /// Scans the log record by record.
 struct LogScanner<'a> {
     disk: &'a Disk,
-    /// Those that there are, whole or not, ascending.
+    /// All snapshots, valid or not, in ascending order.
     snapshots: &'a [Position],
-    /// The newest whole one.
+    /// The newest valid snapshot.
     newest: Position,
     files: Vec<LogFile>,
     index: Arc<Mutex<Index>>,
@@ -251,7 +255,7 @@ struct LogScanner<'a> {
     last: Option<Position>,
     before: Position,
     tail: VecDeque<Entry>,
-    /// Bytes that `tail` may hold, and holds.
+    /// Maximum size of `tail`; `bytes` is its current size.
     tail_bytes: usize,
     bytes: usize,
 }
@@ -273,7 +277,7 @@ impl<'a> LogScanner<'a> {
         }
     }
 
-    /// Reads the records of a file until one is not whole: where that is.
+    /// Reads a file up to the first invalid record and returns that offset.
     fn read(&mut self, listed: &FoundSegment) -> Result<u64, LogError> {
         let FoundSegment { number, file, length, author, .. } = listed;
         if author.is_none() {
@@ -299,13 +303,13 @@ impl<'a> LogScanner<'a> {
         }
         let preceding = position.before_zxid();
         let missing = |before| Err(LogError::Missing { file: describe(), before, after: position });
-        // The last snapshot before this transaction: where the log does not hold it, it came from a leader, and what it held never
-        // was in this log.
+        // Find the last snapshot before this transaction. If the log does not reach it, it came from a leader and covers
+        // transactions that were never logged here.
         let between = self.snapshots.partition_point(|snapshot| *snapshot < position).checked_sub(1);
         let between = between.map(|number| self.snapshots[number]);
         match self.last {
-            // Java may log a transaction twice, and it logs an error under the zxid of the last one for a request that it could not read
-            // (PrepRequestProcessor.pRequestHelper). It warns and goes on, and so does a start of it.
+            // Java may log a transaction twice, and logs an error with the previous zxid for a request that it cannot parse
+            // (PrepRequestProcessor.pRequestHelper). It only warns about this, both at run time and at startup.
             Some(last) if position <= last => {
                 if !record::is_refusal(payload) && !self.holds(position, payload)? {
                     return Err(LogError::Inconsistent { file: describe(), offset });
@@ -314,7 +318,7 @@ impl<'a> LogScanner<'a> {
             Some(last) if last.precedes_zxid(position) => match between.filter(|between| *between > last) {
                 Some(between) if between > self.newest => return missing(last),
                 Some(between) => self.restart(self.begin(between, preceding)),
-                // Of what is before the oldest snapshot nothing tells whether it is without gaps.
+                // The log before the oldest snapshot may have undetectable gaps.
                 None if self.snapshots.first() == Some(&position) => self.restart(preceding),
                 None => {}
             },
@@ -335,7 +339,7 @@ impl<'a> LogScanner<'a> {
     }
 
     fn add(&mut self, position: Position, payload: &[u8], listed: &FoundSegment, offset: u64, end: u64) {
-        let mut index = self.index.lock().expect("the index is sound");
+        let mut index = self.index.lock().expect("index lock poisoned");
         match self.files.last_mut() {
             Some(file) if file.number == listed.number => file.last = file.last.max(position),
             _ => {
@@ -359,29 +363,29 @@ impl<'a> LogScanner<'a> {
         }
     }
 
-    /// What a history begins after whose first transaction is the first of an epoch: a snapshot before it only if that is what this
-    /// start is built on. Of others nobody knows whether all of the log that followed them is still there.
+    /// Returns the base of a log that starts with the first transaction of an epoch. The preceding snapshot qualifies only if
+    /// recovery uses it, because part of the log after an older snapshot may have been removed.
     fn begin(&self, snapshot: Position, preceding: Position) -> Position {
         if snapshot == self.newest { snapshot } else { preceding }
     }
 
-    /// What was read so far does not count: the history begins after `base`.
+    /// Discards the records read so far. The log then starts after `base`.
     fn restart(&mut self, base: Position) {
         self.files.clear();
-        *self.index.lock().expect("the index is sound") = Index::new(base);
+        *self.index.lock().expect("index lock poisoned") = Index::new(base);
         self.tail.clear();
         self.bytes = 0;
         (self.base, self.before, self.last) = (base, base, None);
     }
 
-    /// The log ends here. If it does not reach the snapshot, which came from a leader then, it counts for nothing.
+    /// Ends the scan. A log that ends before the snapshot is obsolete, because the snapshot came from a leader.
     fn finish(&mut self) {
         if self.last.is_none_or(|last| last < self.newest) {
             self.restart(self.newest);
         }
     }
 
-    /// Whether the log holds this very transaction.
+    /// Whether the log already contains this exact transaction.
     fn holds(&self, position: Position, payload: &[u8]) -> Result<bool, Fault> {
         let reader = LogReader::new(self.disk.clone(), Arc::clone(&self.index));
         let found = reader.read(position.zxid(), position.zxid(), 0)?;
@@ -389,10 +393,10 @@ impl<'a> LogScanner<'a> {
     }
 }
 
-/// Makes what was read durable, and makes sure that nothing else can ever be read.
+/// Makes the recovered records durable and erases everything else.
 fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<EndOfRecords>], warnings: &mut Vec<Warning>) -> Result<(), Fault> {
-    // What a crash left of a file that was about to begin. From the last to the first: never is there a file behind a gap.
-    // But one behind a file that was passed over stays: it tells that nobody needs that.
+    // Remove trailing files that a crash left without a record, in reverse order to avoid gaps. Keep one that follows a skipped
+    // file: its name proves that the skipped file is obsolete.
     let mut count = listed.len();
     let is_empty = |index: usize| ends[index].as_ref().is_some_and(|end| end.offset <= HEAD);
     let tells = |index: usize| index > 0 && ends[index - 1].is_none();
@@ -400,7 +404,7 @@ fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<EndOfRecords>], war
         count -= 1;
         let FoundSegment { number, file, .. } = &listed[count];
         let (path, dirty) = (log_path(*number), ends[count].as_ref().map_or(0, |end| end.evidence.dirty));
-        // Java would not start on a file that ends within its first transaction.
+        // Java cannot start with a file that ends within its first transaction.
         let aside = if dirty > HEAD { Some(set_unread_aside(disk, *number, file, dirty)?) } else { None };
         directory::remove(disk, &path)?;
         directory::sync_folder(disk)?;
@@ -418,14 +422,14 @@ fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<EndOfRecords>], war
         && evidence.dirty <= place + MARK as u64
         && is_blank(file, *offset, place).map_err(fault(disk, DiskOperation::Read, &path))?;
     if !at_rest {
-        // The mark of an earlier end may stand there, too, and is no transaction.
+        // The tail may be only a stale sync mark, which needs no warning.
         let begins = !is_blank(file, *offset, offset + 12).map_err(fault(disk, DiskOperation::Read, &path))?;
         if begins && evidence.dirty > offset + MARK as u64 {
             let (file, bytes) = (disk.describe(&path), evidence.dirty - offset);
             warnings.push(Warning::LogCut { file, offset: *offset, bytes });
         }
-        // A process that died, or was told of a failed sync, may have left records in the page cache only, marked clean: only
-        // writing them again makes the next sync take them along.
+        // After a process crash or failed sync, records may exist only in the page cache, marked clean. A sync persists them only
+        // if they are rewritten.
         write_again(file, evidence.marked, *offset).map_err(fault(disk, DiskOperation::Write, &path))?;
         write_zeros(file, *offset, evidence.dirty).map_err(fault(disk, DiskOperation::Write, &path))?;
     }
@@ -433,13 +437,13 @@ fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<EndOfRecords>], war
     directory::sync_folder(disk)?;
     if !at_rest && place + MARK as u64 <= *length {
         file.write_at(place, &mark::encode(*number, *offset)).map_err(fault(disk, DiskOperation::Write, &path))?;
-        // The next file may begin at once, and then this is what tells where the records of this one end.
+        // Sync the mark: once the next file exists, recovery relies on it to find the end of this one.
         file.sync().map_err(fault(disk, DiskOperation::Sync, &path))?;
     }
     Ok(())
 }
 
-/// Whether there are only zeros between the last record and the place of its mark, which is less than two sectors away.
+/// Whether `from..end` is all zeros. The range is shorter than two sectors.
 fn is_blank(file: &File, from: u64, place: u64) -> io::Result<bool> {
     let mut between = vec![0; (place - from) as usize];
     let count = file.read_at(from, &mut between)?;

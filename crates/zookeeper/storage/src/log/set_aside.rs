@@ -1,14 +1,14 @@
-//! Sets aside the data that a leader's history replaces. It is not removed, because this server cannot know that another copy exists.
+//! Preserves local data that a leader's history replaces, because this server cannot know whether another copy exists.
 //!
 //! ```text
-//!   dataDir/quorate.set-aside.<last zxid>/        and dataLogDir/…, if that is another folder
-//!     version-2/snapshot.…, log.…, …Epoch         all that the leader's snapshot replaced: a server's folder as any other
-//!     version-2/log.…                             or only the transactions that were cut off
-//!     version-2/log.…                             or a last file in which no whole transaction was found at a start
-//!     why.txt                                     the last to be written: without it the folder is left of a crash, and is made anew
+//!   dataDir/quorate.set-aside.<last zxid>/        also in dataLogDir, if that is separate
+//!     version-2/snapshot.…, log.…, …Epoch         everything that a leader's snapshot replaced, usable as a data directory
+//!     version-2/log.…                             or only the truncated transactions
+//!     version-2/log.…                             or a last file in which recovery found no valid transaction
+//!     why.txt                                     written last; a directory without it is incomplete and is reused
 //! ```
 //!
-//! As far as it is known what both histories share, only what comes after that is kept.
+//! If the common prefix of the two histories is known, only the divergent suffix is preserved.
 
 use super::record::{self, HEAD};
 use super::truncate::{self, TruncationPoint};
@@ -35,21 +35,21 @@ const UNREAD: &str = "Here is the last file of this server's log as it was found
 /// Data that was set aside.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SetAsideData {
-    /// Where it is.
+    /// The directory that contains the data.
     pub folder: String,
-    /// What it ends with.
+    /// The last preserved transaction.
     pub last: Position,
-    /// What is there begins after this; zero if it is all that this server had.
+    /// The position preceding the preserved data, or zero if the entire state was preserved.
     pub after: Position,
 }
 
 impl Log {
-    /// All that was set aside since this was last asked.
+    /// Returns the data set aside since the previous call.
     pub fn take_set_aside(&mut self) -> Vec<SetAsideData> {
         std::mem::take(&mut self.set_aside)
     }
 
-    /// Sets aside everything that this server has: its folder as it is.
+    /// Sets aside all snapshots, log files and epoch files.
     pub(super) fn set_all_aside(&mut self) -> Result<(), Fault> {
         let data = self.snapshots.disk().clone();
         let apart = data.describe("") != self.disk.describe("");
@@ -58,7 +58,7 @@ impl Log {
         for disk in disks {
             begin(disk, &folder)?;
             for name in list_dir(disk, FOLDER)?.unwrap_or_default() {
-                // Unfinished files are nobody's history.
+                // Temporary files are not part of the history.
                 if !name.starts_with("quorate") {
                     let (from, to) = (directory::path(&name), format!("{folder}/{}", directory::path(&name)));
                     disk.link(&from, &to).map_err(fault(disk, DiskOperation::Create, &to))?;
@@ -70,7 +70,7 @@ impl Log {
         Ok(())
     }
 
-    /// Sets aside the transactions after `after`, which are about to be cut off.
+    /// Sets aside the transactions following `after`, before they are truncated.
     pub(super) fn set_rest_aside(&mut self, after: Position) -> Result<(), Fault> {
         let disk = self.disk.clone();
         let folder = free(&disk, self.last)?;
@@ -89,7 +89,7 @@ impl Log {
     }
 }
 
-/// Sets aside the first `length` bytes of a log file, and says where they are.
+/// Sets aside the first `length` bytes of a log file and returns the destination directory.
 pub(super) fn set_unread_aside(disk: &Disk, number: u64, file: &File, length: u64) -> Result<String, Fault> {
     let folder = free(disk, Position::from_zxid(number))?;
     begin(disk, &folder)?;
@@ -101,7 +101,7 @@ pub(super) fn set_unread_aside(disk: &Disk, number: u64, file: &File, length: u6
     Ok(disk.describe(&folder))
 }
 
-/// A name that nothing whole has.
+/// Returns a directory name that no completed set-aside directory has.
 fn free(disk: &Disk, last: Position) -> Result<String, Fault> {
     let name = format!("{NAME}.{:x}", last.zxid());
     let mut folder = name.clone();
@@ -114,7 +114,7 @@ fn free(disk: &Disk, last: Position) -> Result<String, Fault> {
     Ok(folder)
 }
 
-/// An empty folder: what a crash left of an earlier attempt goes.
+/// Creates the directory and clears the remains of an interrupted attempt.
 fn begin(disk: &Disk, folder: &str) -> Result<(), Fault> {
     let inner = format!("{folder}/{FOLDER}");
     disk.create_dir(&inner).map_err(fault(disk, DiskOperation::Create, &inner))?;
@@ -135,7 +135,7 @@ fn end(disk: &Disk, folder: &str, text: &str) -> Result<(), Fault> {
     disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))
 }
 
-/// A log file of the records of another from `from` on.
+/// Copies the records starting at offset `from` to a new log file in `dir`.
 fn copy_records(disk: &Disk, file: &LogFile, from: u64, folder: &str) -> Result<(), Fault> {
     let path = log_path(file.number);
     let failed = |error: io::Error| fault(disk, DiskOperation::Read, &path)(error);
@@ -153,7 +153,7 @@ fn copy_records(disk: &Disk, file: &LogFile, from: u64, folder: &str) -> Result<
     copy.sync().map_err(fault(disk, DiskOperation::Sync, &aside))
 }
 
-/// Copies a part of a log file to `at` in another one.
+/// Copies `range` of a log file to `target_offset` in another file.
 fn copy_bytes(
     disk: &Disk,
     (number, file): (u64, &File),

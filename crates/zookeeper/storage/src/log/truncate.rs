@@ -1,8 +1,8 @@
-//! Cutting the log after some transaction (TRUNC, and whatever else takes back what was not committed).
+//! Truncates uncommitted transactions from the log, for example on TRUNC.
 //!
-//! Later files are removed, from the last to the first. The file in which the cut falls is written anew up to there, synced and renamed
-//! into place, so that a crash leaves the old file or the new one: zeros written over a part of it could be torn, and a torn file with
-//! whole records behind the tear is what damage looks like.
+//! Later files are removed in reverse order. The file that contains the truncation point is copied up to that point, synced and
+//! renamed into place, so a crash leaves the old file or the new one. Zeroing in place could tear and leave valid records after a
+//! gap, which recovery treats as corruption.
 
 use super::record::{self, HEAD};
 use super::{LogFile, mark};
@@ -18,7 +18,7 @@ pub(super) struct TruncationPoint {
     pub(super) last: Position,
 }
 
-/// Finds the end of the last record at or before `after`. The file holds one.
+/// Finds the end of the last record at or before `after`. The file must contain such a record.
 pub(super) fn place(disk: &Disk, file: &LogFile, after: Position) -> Result<TruncationPoint, Fault> {
     let path = log_path(file.number);
     let failed = |error: io::Error| fault(disk, DiskOperation::Read, &path)(error);
@@ -35,7 +35,7 @@ pub(super) fn place(disk: &Disk, file: &LogFile, after: Position) -> Result<Trun
     Ok(cut)
 }
 
-/// Cuts a file there, durably, and returns the new one.
+/// Durably replaces a file with its first `end` bytes and returns the new handle.
 pub(super) fn rewrite(disk: &Disk, file: &LogFile, end: u64) -> Result<Arc<File>, Fault> {
     let aside = unfinished("cut");
     let copy = create_anew(disk, &aside)?;

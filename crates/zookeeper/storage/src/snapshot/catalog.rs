@@ -1,9 +1,9 @@
-//! The snapshot folder, and the life cycle of snapshots in it.
+//! The snapshot directory and the life cycle of snapshots.
 //!
 //! ```text
 //!   take     ─▶ SnapshotWriter   ┐ finish                          publish
 //!   receive  ─▶ SnapshotReceiver ┴──────▶ SyncedTemporarySnapshot ────────▶ PublishedSnapshot
-//!               quorate-….tmp             quorate-….tmp, synced             snapshot.<zxid>, found by a start
+//!               quorate-….tmp             quorate-….tmp, synced             snapshot.<zxid>, loaded at startup
 //! ```
 
 use super::reader::ReadPurpose;
@@ -15,26 +15,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use storage::{Disk, DiskOperation, Fault, fault};
 
-/// How many snapshots a start tries (FileSnap.deserialize).
+/// Maximum number of snapshots tried at startup (FileSnap.deserialize).
 const CANDIDATES: usize = 100;
 
-/// The snapshots of a server. Clones are the same folder.
+/// A shared handle to a server's snapshot directory.
 #[derive(Clone)]
 pub struct Snapshots {
     disk: Disk,
-    /// How many snapshots were begun: gives each unfinished one a name of its own.
+    /// Makes temporary file names unique.
     begun: Arc<AtomicU64>,
 }
 
-/// What a search for the newest whole snapshot has found.
+/// The result of searching for the newest valid snapshot.
 pub(crate) struct SnapshotSearch {
     pub(crate) newest: Option<PublishedSnapshot>,
-    /// What is wrong with those that are newer, newest first.
+    /// The errors of all newer snapshots, newest first.
     pub(crate) wrong: Vec<(Position, SnapshotError)>,
 }
 
 impl Snapshots {
-    /// The snapshots in a folder that is there, of which unfinished ones were removed.
+    /// The directory must exist and contain no leftover temporary files.
     pub(crate) fn new(disk: &Disk) -> Snapshots {
         Snapshots { disk: disk.clone(), begun: Arc::default() }
     }
@@ -43,21 +43,21 @@ impl Snapshots {
         &self.disk
     }
 
-    /// Begins a snapshot of this server's own tree.
+    /// Starts a snapshot of the local tree.
     pub fn take(&self, position: Position) -> Result<SnapshotWriter, Fault> {
         SnapshotWriter::create(self.begin("taken", position))
     }
 
-    /// Begins to receive the snapshot that a leader sends after SNAP, whose zxid is `position`.
+    /// Starts receiving the snapshot at `position` that a leader sends after SNAP.
     pub fn receive(&self, from: NodeId, position: Position) -> Result<SnapshotReceiver, Fault> {
         SnapshotReceiver::create(self.begin(&format!("from-{from}"), position))
     }
 
-    /// The newest snapshot that is whole. Reads all of it.
+    /// Returns the newest valid snapshot, which is verified by reading it in full.
     ///
     /// # Errors
     ///
-    /// If there are snapshots but none is whole: what is wrong with the newest.
+    /// If snapshots exist but none is valid, returns the error of the newest.
     pub fn newest(&self) -> Result<Option<PublishedSnapshot>, SnapshotError> {
         let SnapshotSearch { newest, mut wrong } = self.search()?;
         if newest.is_none() && !wrong.is_empty() {
@@ -66,14 +66,14 @@ impl Snapshots {
         Ok(newest)
     }
 
-    /// What a leader sends after SNAP: the body of the snapshot of `position`. The caller adds what ends the transfer
-    /// ("BenWasHere"), but only once `None` was read: only then is known that all of it was right.
+    /// Opens the body of the snapshot at `position`, which a leader sends after SNAP. The caller must send the closing
+    /// "BenWasHere" signature only after the reader returns `None`, when the checksums have been verified.
     pub fn open_for_sending(&self, position: Position) -> Result<SnapshotReader, SnapshotError> {
         let named = self.list()?.into_iter().find(|named| named.position == position);
         SnapshotReader::open(named.ok_or(SnapshotError::NoSuch { position })?, ReadPurpose::Learner)
     }
 
-    /// Reads snapshots, newest first, until one is whole. Java gives up after a hundred, and so does this.
+    /// Verifies snapshots, newest first, until one is valid. Like Java, gives up after 100.
     pub(crate) fn search(&self) -> Result<SnapshotSearch, Fault> {
         let mut found = SnapshotSearch { newest: None, wrong: Vec::new() };
         for named in self.list()?.into_iter().take(CANDIDATES) {
@@ -90,7 +90,8 @@ impl Snapshots {
         Ok(found)
     }
 
-    /// The oldest of the `keep` newest that look whole, without those that are known to be damaged. `None`: there are not so many.
+    /// Returns the oldest of the `retain_count` newest snapshots that have a valid trailer and are not in `corrupt`, or `None` if
+    /// there are fewer.
     pub(crate) fn oldest_of_newest(&self, keep: usize, damaged: &[Position]) -> Result<Option<Position>, Fault> {
         let mut left = keep.max(1);
         for named in self.list()? {
@@ -102,18 +103,19 @@ impl Snapshots {
         Ok(None)
     }
 
-    /// The path of the oldest of all, if it is older than `position`.
+    /// Returns the path of the oldest snapshot, if it is older than `position`.
     pub(crate) fn first_before(&self, position: Position) -> Result<Option<String>, Fault> {
         Ok(self.list()?.pop().filter(|oldest| oldest.position < position).map(|oldest| oldest.path))
     }
 
-    /// Removes what is newer than a durable snapshot of `position`, which takes its place.
+    /// Removes the snapshots newer than `position`, which a durable snapshot at `position` supersedes.
     pub(crate) fn remove_newer(&self, position: Position) -> Result<(), Fault> {
         let newer: Vec<CatalogEntry> = self.list()?.into_iter().filter(|named| named.position > position).collect();
         if newer.is_empty() {
             return Ok(());
         }
-        // From the newest, together: whichever of them a crash leaves, a start finds one of them or this one.
+        // Remove newest first, with a single sync. After a crash, recovery finds either one of these or the snapshot at
+        // `position`.
         newer.iter().try_for_each(CatalogEntry::remove)?;
         directory::sync_folder(&self.disk)
     }
@@ -124,7 +126,7 @@ impl Snapshots {
         CatalogEntry { disk: self.disk.clone(), path, packing: SnapshotCompression::Plain, position }
     }
 
-    /// What snapshots there are, whole or not, oldest first.
+    /// The positions of all snapshots, valid or not, oldest first.
     pub(crate) fn positions(&self) -> Result<Vec<Position>, Fault> {
         Ok(self.list()?.iter().rev().map(|named| named.position).collect())
     }
@@ -147,14 +149,15 @@ impl Snapshots {
     }
 }
 
-/// Reads all of a snapshot.
+/// Verifies a snapshot by reading it in full.
 fn check(named: CatalogEntry) -> Result<(), SnapshotError> {
     let mut reader = SnapshotReader::open(named, ReadPurpose::Learner)?;
     while reader.next_chunk()?.is_some() {}
     Ok(())
 }
 
-/// Whether a snapshot can be read and ends as one should (FileSnap.findNValidSnapshots). Of packed ones nothing is looked at.
+/// Whether a snapshot is readable and ends with a seal (FileSnap.findNValidSnapshots). Compressed snapshots are assumed to be
+/// valid.
 fn looks_whole(named: &CatalogEntry) -> bool {
     if named.packing != SnapshotCompression::Plain {
         return true;
@@ -193,18 +196,17 @@ impl SyncedTemporarySnapshot {
         SyncedTemporarySnapshot { named }
     }
 
-    /// The last transaction whose effect it surely holds.
+    /// The last transaction that the snapshot is guaranteed to include.
     pub fn position(&self) -> Position {
         self.named.position
     }
 
-    /// Reads it before it is in force, as the state machine restores it.
+    /// Opens the snapshot for restoring a state machine.
     pub fn read(&self) -> Result<SnapshotReader, SnapshotError> {
         SnapshotReader::open(self.named.clone(), ReadPurpose::Machine)
     }
 
-    /// Gives it its name, durably. For a snapshot of this server's own; a peer's goes through
-    /// [`Log::install`](crate::Log::install).
+    /// Durably renames a local snapshot to its final name. Use [`Log::install`](crate::Log::install) for a leader's snapshot.
     pub fn publish(self) -> Result<PublishedSnapshot, Fault> {
         let CatalogEntry { disk, path, position, .. } = &self.named;
         let name = directory::snapshot_path(position.zxid());
@@ -213,13 +215,13 @@ impl SyncedTemporarySnapshot {
         Ok(PublishedSnapshot { named: CatalogEntry { path: name, ..self.named } })
     }
 
-    /// Removes it.
+    /// Removes the temporary file.
     pub fn discard(self) -> Result<(), Fault> {
         self.named.remove()
     }
 }
 
-/// A durable snapshot: the next start will find it.
+/// A durable snapshot that is visible to recovery.
 #[derive(Clone)]
 pub struct PublishedSnapshot {
     named: CatalogEntry,
@@ -230,12 +232,12 @@ impl PublishedSnapshot {
         &self.named
     }
 
-    /// The last transaction whose effect it surely holds.
+    /// The last transaction that the snapshot is guaranteed to include.
     pub fn position(&self) -> Position {
         self.named.position
     }
 
-    /// Reads it from the beginning, as the state machine restores it.
+    /// Opens the snapshot for restoring a state machine.
     pub fn read(&self) -> Result<SnapshotReader, SnapshotError> {
         SnapshotReader::open(self.named.clone(), ReadPurpose::Machine)
     }

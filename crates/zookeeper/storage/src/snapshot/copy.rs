@@ -8,10 +8,9 @@ use crate::directory;
 use bytes::Bytes;
 use storage::{DiskOperation, Fault, File, fault};
 
-/// Bytes read at a time.
 const PIECE: usize = 256 << 10;
 
-/// The file of a snapshot, from front to back. It can be read to the end even if it is removed meanwhile.
+/// Reads a snapshot file sequentially. The file stays readable even if it is removed.
 pub struct SnapshotBackupReader {
     named: CatalogEntry,
     file: File,
@@ -20,7 +19,7 @@ pub struct SnapshotBackupReader {
 }
 
 impl PublishedSnapshot {
-    /// Opens its file.
+    /// Opens the raw file for a backup.
     pub fn open(&self) -> Result<SnapshotBackupReader, Fault> {
         let named = self.named().clone();
         let file = named.disk.open(&named.path).map_err(fault(&named.disk, DiskOperation::Open, &named.path))?;
@@ -30,12 +29,12 @@ impl PublishedSnapshot {
 }
 
 impl SnapshotBackupReader {
-    /// How many bytes it has.
+    /// The file's length in bytes.
     pub fn length(&self) -> u64 {
         self.length
     }
 
-    /// The next piece; `None` at the end.
+    /// Returns the next chunk, or `None` at the end.
     pub fn next_piece(&mut self) -> Result<Option<Bytes>, Fault> {
         let CatalogEntry { disk, path, .. } = &self.named;
         let mut piece = vec![0; PIECE];
@@ -46,7 +45,7 @@ impl SnapshotBackupReader {
     }
 }
 
-/// A snapshot file that an operator uploads, under a temporary name. Dropping it leaves the file there until the next start.
+/// A temporary snapshot file uploaded by an operator. If dropped, the file remains until the next startup.
 pub struct UploadedSnapshot {
     named: CatalogEntry,
     file: File,
@@ -54,7 +53,7 @@ pub struct UploadedSnapshot {
 }
 
 impl Snapshots {
-    /// Begins to write such a file.
+    /// Creates a temporary file for an upload.
     pub fn upload(&self) -> Result<UploadedSnapshot, Fault> {
         directory::make_if_gone(self.disk())?;
         let named = self.begin("uploaded", consensus::Position::ZERO);
@@ -76,17 +75,17 @@ impl UploadedSnapshot {
         Ok(())
     }
 
-    /// How errors name it.
+    /// The path used in error messages.
     pub fn name(&self) -> String {
         self.named.disk.describe(&self.named.path)
     }
 
-    /// Reads it as the state machine restores it. The file does not say which transaction it stands for: that is zero here.
+    /// Opens the snapshot for restoring a state machine. The zxid is unknown and is reported as zero.
     pub fn read(&self) -> Result<SnapshotReader, SnapshotError> {
         SnapshotReader::open(self.named.clone(), ReadPurpose::Machine)
     }
 
-    /// Removes it.
+    /// Removes the temporary file.
     pub fn discard(self) -> Result<(), Fault> {
         self.named.remove()
     }

@@ -7,15 +7,15 @@
 //!   end        path "/"                                (the root itself has the path "")
 //! ```
 //!
-//! Strings and buffers begin with their length (i32), which is −1 for none; numbers are big-endian. Nothing is understood here but
-//! lengths, and no more is kept than a number that arrived in pieces.
+//! Strings and buffers have an i32 length prefix, which is −1 for null. Integers are big-endian. The scanner interprets only
+//! lengths, and buffers only an integer that spans two chunks.
 
 /// The error for invalid content at some offset of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct FormatError {
-    /// Bytes from the body's beginning.
+    /// Offset from the start of the body.
     pub(super) offset: u64,
-    /// What should be there.
+    /// A description of the expected field.
     pub(super) expected: &'static str,
 }
 
@@ -36,7 +36,7 @@ enum NextField {
 }
 
 impl NextField {
-    /// How many bytes are to be looked at.
+    /// Size of the field in bytes.
     fn size(self) -> usize {
         match self {
             NextField::AclKey => 8,
@@ -47,18 +47,18 @@ impl NextField {
     }
 }
 
-/// Bytes of a node behind its data: the key of its ACL and its stat.
+/// Size of the ACL key and stat that follow a node's data.
 const NODE_REST: u64 = 8 + 60;
 
-/// Finds the end of a body whose bytes arrive in pieces.
+/// An incremental scanner for the end of a snapshot body.
 pub(super) struct BodyScanner {
     next: NextField,
-    /// Bytes to pass over first.
+    /// Bytes to skip before the next field.
     skip: u64,
-    /// The beginning of a number whose rest has not arrived.
+    /// A partially received field.
     field: [u8; 8],
     have: usize,
-    /// ACL lists still to come, and ACLs of the present one.
+    /// Number of ACL lists left; `acls` is the number of entries left in the current list.
     lists: u32,
     acls: u32,
     offset: u64,
@@ -69,12 +69,12 @@ impl BodyScanner {
         BodyScanner { next: NextField::SessionCount, skip: 0, field: [0; 8], have: 0, lists: 0, acls: 0, offset: 0 }
     }
 
-    /// Whether the end was seen.
+    /// Whether the end of the body has been reached.
     pub(super) fn whole(&self) -> bool {
         self.next == NextField::End
     }
 
-    /// Looks at the next bytes: how many of them belong to the body. All do, unless it ends among them.
+    /// Scans `bytes` and returns how many belong to the body: all of them, unless the body ends there.
     pub(super) fn take(&mut self, bytes: &[u8]) -> Result<usize, FormatError> {
         let mut at = 0;
         while !self.whole() {
@@ -98,11 +98,11 @@ impl BodyScanner {
         Ok(at)
     }
 
-    /// A field is whole.
+    /// Processes a complete field.
     fn step(&mut self) -> Result<(), &'static str> {
-        let number = i32::from_be_bytes(self.field[..4].try_into().expect("four bytes"));
+        let number = i32::from_be_bytes(self.field[..4].try_into().expect("slice is 4 bytes"));
         let count = u32::try_from(number).ok();
-        // None counts as empty.
+        // Null is treated as empty.
         let length = if number == -1 { Some(0) } else { count.map(u64::from) };
         self.next = match self.next {
             NextField::SessionCount => {
@@ -209,7 +209,7 @@ mod tests {
                 taken += outline.take(piece).unwrap();
             }
             assert!(outline.whole());
-            assert_eq!(taken, body.len(), "pieces of {size} bytes");
+            assert_eq!(taken, body.len(), "chunks of {size} bytes");
         }
         let mut outline = BodyScanner::new();
         assert_eq!(outline.take(&body[..body.len() - 1]).unwrap(), body.len() - 1);
@@ -223,7 +223,7 @@ mod tests {
         body[place] = 0x80;
         let wrong = BodyScanner::new().take(&body).unwrap_err();
         assert_eq!(wrong, FormatError { offset: place as u64, expected: "the length of a node's data" });
-        // However the bytes arrive.
+        // The error must not depend on chunk boundaries.
         let mut outline = BodyScanner::new();
         let again = body.chunks(1).find_map(|piece| outline.take(piece).err());
         assert_eq!(again, Some(wrong));

@@ -9,24 +9,23 @@ use bytes::Bytes;
 use std::io;
 use storage::{DiskOperation, fault};
 
-/// Bytes read at a time.
 const CHUNK: usize = 256 << 10;
 
 /// The purpose for which a snapshot is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ReadPurpose {
-    /// The state machine: the zxid, the body, the digest if there is one.
+    /// Restoring a state machine: yields the zxid, the body and the digest, if any.
     Machine,
-    /// A learner: the body.
+    /// Sending to a learner: yields only the body.
     Learner,
 }
 
-/// Reads a snapshot, piece by piece. Whether all of it was right is known once `None` was returned: its checksums come last.
+/// Reads a snapshot in chunks. The checksums come last, so the data is verified only once `None` is returned.
 pub struct SnapshotReader {
     named: CatalogEntry,
     reader: ReadPurpose,
     source: DecompressingReader,
-    /// What was read of the file so far, uncompressed.
+    /// Number of uncompressed bytes read.
     offset: u64,
     sum: RunningChecksum,
     outline: BodyScanner,
@@ -59,14 +58,14 @@ impl SnapshotReader {
         })
     }
 
-    /// The next piece; `None` after the last, once all checksums have been compared.
+    /// Returns the next chunk, or `None` after all checksums have been verified.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, SnapshotError> {
         if let State::Head = self.state {
             let head = self.fill(HEAD.len())?;
             if head != HEAD {
-                // Java looks at nothing but the magic; the seal will tell whether the rest was meant.
+                // Like Java, check only the magic. The checksum covers the rest of the header.
                 if head.len() < HEAD.len() || head[..4] != HEAD[..4] {
-                    return Err(self.damaged(0, "the head of a snapshot"));
+                    return Err(self.damaged(0, "a snapshot header"));
                 }
             }
             self.sum.add(&head);
@@ -86,11 +85,11 @@ impl SnapshotReader {
         }
     }
 
-    /// The next piece of the body. With the last one, what follows it is checked.
+    /// Returns the next chunk of the body, and verifies the trailer after the last one.
     fn body(&mut self) -> Result<Bytes, SnapshotError> {
         let mut piece = self.fill(CHUNK)?;
         if piece.is_empty() {
-            return Err(self.damaged(self.offset, "more of the tree"));
+            return Err(self.damaged(self.offset, "more data"));
         }
         let taken = self.outline.take(&piece).map_err(|wrong| self.damaged(HEAD.len() as u64 + wrong.offset, wrong.expected))?;
         self.sum.add(&piece[..taken]);
@@ -108,7 +107,7 @@ impl SnapshotReader {
         Ok(Bytes::from(piece))
     }
 
-    /// The next `most` bytes, fewer at the end only.
+    /// Reads `length` bytes, or fewer at EOF.
     fn fill(&mut self, most: usize) -> Result<Vec<u8>, SnapshotError> {
         let mut buffer = vec![0; most];
         match self.source.fill(&mut buffer) {
@@ -116,7 +115,7 @@ impl SnapshotReader {
                 buffer.truncate(count);
                 Ok(buffer)
             }
-            Err(error) if nonsense(&error) => Err(self.damaged(self.offset, "packed bytes that can be unpacked")),
+            Err(error) if nonsense(&error) => Err(self.damaged(self.offset, "valid compressed data")),
             Err(error) => Err(fault(&self.named.disk, DiskOperation::Read, &self.named.path)(error).into()),
         }
     }

@@ -1,37 +1,37 @@
 //! The header and the checksums around a snapshot's body.
 //!
 //! ```text
-//!   head    "ZKSN", version i32 = 2, dbid i64 = −1
+//!   header  "ZKSN", version i32 = 2, dbid i64 = −1
 //!   body
-//!   seal    Adler-32 of everything so far i64, string "/"
-//!   digest  zxid i64, version i32 = 2, sum i64     ┐ absent in files of older servers, or if there is none
-//!   seal    of everything so far                   │
-//!   zxid    i64: the last transaction processed    │ since 3.9
-//!   seal    of everything so far                   ┘
+//!   seal    Adler-32 of all preceding bytes i64, string "/"
+//!   digest  zxid i64, version i32 = 2, value i64   ┐ absent in files of older servers, or if there is no digest
+//!   seal                                           │
+//!   zxid    i64: the last processed transaction    │ since 3.9
+//!   seal                                           ┘
 //! ```
 //!
-//! The checksum runs on over the whole file, seals included (SnapStream.sealStream). Before version 2 the digest's sum was a string.
+//! The checksum is cumulative over the whole file, including earlier seals (SnapStream.sealStream). Before digest version 2, the
+//! value was a string.
 
 use simd_adler32::Adler32;
 
 /// The first bytes of every snapshot.
 pub(super) const HEAD: [u8; 16] = *b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff";
 
-/// Bytes of a digest.
 pub(super) const DIGEST: usize = 20;
 
-/// The version of digests that is understood.
+/// The supported digest version.
 const DIGEST_VERSION: i32 = 2;
 
 const SEAL: usize = 13;
 
-/// Behind the body, no file holds more.
+/// Maximum size of the data after the body.
 pub(super) const TAIL_MAX: usize = 1 << 10;
 
-/// What each seal ends with: what Java looks for at the end of a file.
+/// The suffix of every seal, which Java checks for at the end of a file.
 pub(super) const SEAL_END: [u8; 5] = *b"\0\0\0\x01/";
 
-/// The checksum of everything so far.
+/// The checksum of all preceding bytes.
 pub(super) struct RunningChecksum(Adler32);
 
 impl RunningChecksum {
@@ -50,7 +50,8 @@ impl RunningChecksum {
         seal
     }
 
-    /// What comes behind the body. Without a digest that is one seal only: an older server would take what follows for one.
+    /// Encodes the trailer. Without a digest it is a single seal, because older servers would parse any further bytes as a
+    /// digest.
     pub(super) fn tail(mut self, digest: Option<&[u8; DIGEST]>, zxid: u64) -> Vec<u8> {
         let mut tail = self.seal().to_vec();
         self.add(&tail);
@@ -66,15 +67,15 @@ impl RunningChecksum {
         tail
     }
 
-    /// Checks what was found behind the body and returns the digest, if there is one that is understood.
+    /// Verifies the trailer and returns its digest, if present and supported.
     ///
     /// # Errors
     ///
-    /// Where, from the body's end, something else should be, and what.
+    /// Returns the offset within the trailer and a description of the expected field.
     pub(super) fn check(mut self, tail: &[u8]) -> Result<Option<[u8; DIGEST]>, (u64, &'static str)> {
         let mut rest = self.check_seal(tail, tail.len())?;
         let mut digest = None;
-        // Which parts there are is not said, but no two make the same length.
+        // The optional parts are untagged, but each combination has a distinct length.
         if rest.len() > 8 + SEAL {
             let length = digest_length(rest).ok_or((SEAL as u64, "a digest"))?;
             let (part, after) = rest.split_at(length);
@@ -88,11 +89,11 @@ impl RunningChecksum {
             self.add(part);
             rest = self.check_seal(after, tail.len())?;
         }
-        if rest.is_empty() { Ok(digest) } else { Err(((tail.len() - rest.len()) as u64, "the end")) }
+        if rest.is_empty() { Ok(digest) } else { Err(((tail.len() - rest.len()) as u64, "end of file")) }
     }
 
     fn check_seal<'a>(&mut self, rest: &'a [u8], whole: usize) -> Result<&'a [u8], (u64, &'static str)> {
-        let wrong = ((whole - rest.len()) as u64, "a seal of what comes before");
+        let wrong = ((whole - rest.len()) as u64, "a matching checksum");
         let (seal, after) = rest.split_at_checked(SEAL).ok_or(wrong)?;
         if seal != self.seal() {
             return Err(wrong);
@@ -108,7 +109,7 @@ fn digest_length(rest: &[u8]) -> Option<usize> {
     (length <= rest.len()).then_some(length)
 }
 
-/// A digest of our version that is not Java's placeholder for none (zxid 0).
+/// Returns the digest unless its version is unsupported or it is Java's placeholder (zxid 0).
 fn understood(part: &[u8]) -> Option<[u8; DIGEST]> {
     let digest: [u8; DIGEST] = part.try_into().ok()?;
     let zxid = i64::from_be_bytes(digest[..8].try_into().ok()?);
@@ -143,7 +144,7 @@ mod tests {
             assert!(sum().check(&damaged).is_err(), "bit {bit}");
         }
         for length in 0..tail.len() {
-            // Older servers wrote less, and what they wrote was whole.
+            // Older servers write shorter trailers, which are also valid.
             assert_eq!(sum().check(&tail[..length]).is_ok(), [13, 46].contains(&length), "{length} bytes");
         }
     }

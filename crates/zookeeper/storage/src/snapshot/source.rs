@@ -1,18 +1,18 @@
-//! Reads the bytes of a snapshot, whether Java compressed them or not.
+//! Reads a snapshot file, decompressing it if necessary.
 
 use super::super::directory::SnapshotCompression;
 use flate2::read::MultiGzDecoder;
 use std::io::{self, BufReader, Read};
 use storage::File;
 
-/// What every snappy stream of Java's begins with: magic, then two versions.
+/// The magic of a snappy-java stream. Two version fields complete the header.
 const SNAPPY_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const SNAPPY_HEAD: usize = 16;
 
-/// The longest block of a snappy stream. Java writes 32 KiB.
+/// Maximum snappy block size. Java writes 32 KiB blocks.
 const BLOCK_MAX: usize = 64 << 20;
 
-/// The bytes of a snapshot.
+/// Yields the uncompressed bytes of a snapshot.
 pub(super) enum DecompressingReader {
     Plain(FileReader),
     Gzip(Box<MultiGzDecoder<BufReader<FileReader>>>),
@@ -31,7 +31,7 @@ impl DecompressingReader {
         }
     }
 
-    /// Reads until `buffer` is full or the end: how many bytes there were.
+    /// Reads until `buffer` is full or EOF, and returns the byte count.
     pub(super) fn fill(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut done = 0;
         while done < buffer.len() {
@@ -52,7 +52,7 @@ impl DecompressingReader {
     }
 }
 
-/// Whether an error tells of bytes that make no sense, rather than of a disk that failed.
+/// Whether `error` indicates malformed data rather than a disk failure.
 pub(super) fn nonsense(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput | io::ErrorKind::UnexpectedEof)
 }
@@ -71,8 +71,8 @@ impl Read for FileReader {
     }
 }
 
-/// A stream of snappy blocks as snappy-java's SnappyOutputStream writes it: the head, then blocks, each after its packed length
-/// (i32, big-endian). Where streams were joined, another head stands in a block's place.
+/// Decodes snappy-java's SnappyOutputStream format: a header, then blocks prefixed with their compressed length (i32,
+/// big-endian). Concatenated streams have further headers between blocks.
 pub(super) struct SnappyDecoder<R> {
     inner: R,
     begun: bool,
@@ -81,32 +81,32 @@ pub(super) struct SnappyDecoder<R> {
 }
 
 impl<R: Read> SnappyDecoder<R> {
-    /// Unpacks the next block; false at the end.
+    /// Decompresses the next block. Returns `false` at EOF.
     fn next(&mut self) -> io::Result<bool> {
         let wrong = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
         let mut head = [0; SNAPPY_HEAD];
         loop {
             let mut length = [0; 4];
             if !fill_or_end(&mut self.inner, &mut length)? {
-                return if self.begun { Ok(false) } else { Err(wrong("an empty snappy stream")) };
+                return if self.begun { Ok(false) } else { Err(wrong("empty snappy stream")) };
             }
             if length == SNAPPY_MAGIC[..4] {
                 head[..4].copy_from_slice(&length);
                 self.inner.read_exact(&mut head[4..])?;
                 if head[..8] != SNAPPY_MAGIC {
-                    return Err(wrong("no snappy stream"));
+                    return Err(wrong("invalid snappy stream header"));
                 }
                 self.begun = true;
                 continue;
             }
             let length = u32::from_be_bytes(length) as usize;
             if !self.begun || length > BLOCK_MAX {
-                return Err(wrong("no snappy block"));
+                return Err(wrong("invalid snappy block"));
             }
             let mut packed = Vec::new();
             let read = (&mut self.inner).take(length as u64).read_to_end(&mut packed)?;
             if read < length || snap::raw::decompress_len(&packed).map_err(|error| wrong(&error.to_string()))? > BLOCK_MAX {
-                return Err(wrong("a whole snappy block"));
+                return Err(wrong("truncated or oversized snappy block"));
             }
             self.block = snap::raw::Decoder::new().decompress_vec(&packed).map_err(|error| wrong(&error.to_string()))?;
             self.at = 0;
@@ -129,7 +129,7 @@ impl<R: Read> Read for SnappyDecoder<R> {
     }
 }
 
-/// Fills the buffer; false if there is nothing at all.
+/// Fills `buffer`. Returns `false` on EOF before the first byte.
 fn fill_or_end(inner: &mut impl Read, buffer: &mut [u8]) -> io::Result<bool> {
     let mut done = 0;
     while done < buffer.len() {

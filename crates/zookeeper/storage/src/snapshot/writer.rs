@@ -1,4 +1,4 @@
-//! Writes a snapshot: this server's own, or a leader's as it arrives.
+//! Writes local snapshots and snapshots received from a leader.
 
 use super::catalog::{CatalogEntry, SyncedTemporarySnapshot};
 use super::outline::BodyScanner;
@@ -6,12 +6,12 @@ use super::seal::{DIGEST, HEAD, RunningChecksum};
 use super::{ReceiveProgress, SnapshotError};
 use storage::{DiskOperation, Fault, File, fault};
 
-/// After so many bytes, what was written is synced: a sync of gigabytes at the end would hold up the log's.
+/// Bytes written between syncs. One multi-gigabyte sync at the end would stall the log's syncs.
 pub(super) const SYNC_BYTES: u64 = 8 << 20;
-/// A server's own snapshot is synced more often: it is not urgent, and short syncs delay clients' writes less.
+/// Local snapshots sync more often: they are not urgent, and shorter syncs add less latency to client writes.
 const OWN_SYNC_BYTES: u64 = 1 << 20;
 
-/// Bytes gathered before they are written.
+/// Write buffer size.
 const BUFFER: usize = 256 << 10;
 
 /// The snapshot file that is being written.
@@ -57,7 +57,7 @@ impl UnfinishedSnapshotFile {
     }
 
     fn seal(mut self, digest: Option<&[u8; DIGEST]>) -> Result<SyncedTemporarySnapshot, Fault> {
-        assert!(self.outline.whole(), "a snapshot is sealed once it is whole");
+        assert!(self.outline.whole(), "cannot seal an incomplete snapshot");
         let sum = std::mem::replace(&mut self.sum, RunningChecksum::new());
         let tail = sum.tail(digest, self.named.position.zxid());
         self.buffer.extend_from_slice(&tail);
@@ -82,12 +82,12 @@ impl UnfinishedSnapshotFile {
     }
 }
 
-/// Writes a snapshot of this server's own, piece by piece, under a temporary name. Dropping it leaves the file there until the next start.
+/// Writes a local snapshot in chunks to a temporary file. If dropped, the file remains until the next startup.
 pub struct SnapshotWriter {
     sink: UnfinishedSnapshotFile,
-    /// The zxid, as far as it has come.
+    /// The bytes of the zxid received so far.
     zxid: Vec<u8>,
-    /// What came behind the body.
+    /// The bytes received after the body.
     digest: Vec<u8>,
 }
 
@@ -96,37 +96,37 @@ impl SnapshotWriter {
         Ok(SnapshotWriter { sink: UnfinishedSnapshotFile::create(named, OWN_SYNC_BYTES)?, zxid: Vec::new(), digest: Vec::new() })
     }
 
-    /// Appends a piece of what the state machine gives: the zxid (8 bytes), the body, then the digest (20 bytes) or nothing.
-    /// Borders do not matter.
+    /// Appends a chunk of the state machine's output: the zxid (8 bytes), the body, and an optional digest (20 bytes). Chunk
+    /// boundaries are arbitrary.
     pub fn write(&mut self, piece: &[u8]) -> Result<(), Fault> {
         let (zxid, piece) = piece.split_at(piece.len().min(8 - self.zxid.len()));
         self.zxid.extend_from_slice(zxid);
         let taken = match self.sink.outline.take(piece) {
             Ok(taken) => taken,
-            Err(wrong) => panic!("the state machine's snapshot makes no sense at byte {}: no {}", wrong.offset, wrong.expected),
+            Err(wrong) => panic!("state machine produced an invalid snapshot at byte {}: expected {}", wrong.offset, wrong.expected),
         };
         let (body, digest) = piece.split_at(taken);
         self.digest.extend_from_slice(digest);
         self.sink.add(body)
     }
 
-    /// All pieces are written: seals and syncs the file.
+    /// Seals and syncs the file. All chunks must have been written.
     pub fn finish(self) -> Result<SyncedTemporarySnapshot, Fault> {
-        assert_eq!(self.zxid, self.sink.named.position.zxid().to_be_bytes(), "a snapshot of another moment");
+        assert_eq!(self.zxid, self.sink.named.position.zxid().to_be_bytes(), "snapshot zxid does not match its position");
         if self.digest.is_empty() {
             return self.sink.seal(None);
         }
-        let digest = self.digest.try_into().expect("behind the body there is a digest or nothing");
+        let digest = self.digest.try_into().expect("only a digest may follow the body");
         self.sink.seal(Some(&digest))
     }
 
-    /// Removes what was written.
+    /// Removes the temporary file.
     pub fn discard(self) -> Result<(), Fault> {
         self.sink.named.remove()
     }
 }
 
-/// Receives a leader's snapshot, under a temporary name. Dropping it leaves the file there until the next start.
+/// Receives a leader's snapshot into a temporary file. If dropped, the file remains until the next startup.
 pub struct SnapshotReceiver {
     sink: UnfinishedSnapshotFile,
 }
@@ -136,11 +136,11 @@ impl SnapshotReceiver {
         Ok(SnapshotReceiver { sink: UnfinishedSnapshotFile::create(named, SYNC_BYTES)? })
     }
 
-    /// Takes the next bytes from the connection. The snapshot says itself where it ends; what follows it is left.
+    /// Consumes bytes from the connection. The format is self-delimiting, so bytes after the snapshot are not consumed.
     ///
     /// # Errors
     ///
-    /// The disk failed, or these are not the bytes of a snapshot.
+    /// Fails on an I/O error or a malformed snapshot.
     pub fn write(&mut self, bytes: &[u8]) -> Result<ReceiveProgress, SnapshotError> {
         let sink = &mut self.sink;
         let taken = sink.outline.take(bytes).map_err(|wrong| SnapshotError::Damaged {
@@ -152,12 +152,12 @@ impl SnapshotReceiver {
         Ok(ReceiveProgress { taken, whole: sink.outline.whole() })
     }
 
-    /// It is whole: seals and syncs the file.
+    /// Seals and syncs the file. The snapshot must be complete.
     pub fn finish(self) -> Result<SyncedTemporarySnapshot, Fault> {
         self.sink.seal(None)
     }
 
-    /// Removes what was written.
+    /// Removes the temporary file.
     pub fn discard(self) -> Result<(), Fault> {
         self.sink.named.remove()
     }

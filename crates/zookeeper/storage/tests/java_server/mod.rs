@@ -1,4 +1,4 @@
-//! A Java ZooKeeper on its own, and its tools, as `cargo xtask peers` left them.
+//! Runs the standalone Java ZooKeeper server and tools that `cargo xtask peers` installs.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-#[allow(dead_code, unreachable_pub, reason = "others' tests want more of it")]
+#[allow(dead_code, unreachable_pub, reason = "shared with other test crates")]
 #[path = "../../../../../tests/support/ports.rs"]
 mod ports;
 
-#[allow(unreachable_pub, reason = "it is theirs as well")]
+#[allow(unreachable_pub, reason = "shared with other test crates")]
 #[path = "../../../../../tests/support/originals.rs"]
 mod originals;
 
@@ -21,14 +21,14 @@ use originals::peer;
 pub(crate) struct Java {
     java: PathBuf,
     classpath: String,
-    /// Its classes, so that it starts quickly.
+    /// A class data sharing archive, for faster startup.
     archive: PathBuf,
 }
 
 impl Java {
     pub(crate) fn find(bundle: &str) -> Option<Java> {
         let (java, folder) = (peer("java/bin/java")?, peer(bundle)?);
-        let jars = fs::read_to_string(folder.join("classpath")).expect("a file classpath");
+        let jars = fs::read_to_string(folder.join("classpath")).expect("read classpath");
         let classpath: Vec<String> = jars.lines().map(|jar| folder.join(jar).display().to_string()).collect();
         Some(Java { java, classpath: classpath.join(":"), archive: folder.join("classes.jsa") })
     }
@@ -40,15 +40,15 @@ impl Java {
         command
     }
 
-    /// What a tool prints about a file.
+    /// Runs a tool and returns its stdout.
     pub(crate) fn print(&self, class: &str, arguments: &[&str]) -> String {
-        let output = self.command(class).args(arguments).output().expect("a Java that starts");
+        let output = self.command(class).args(arguments).output().expect("run java");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(output.status.success(), "{class}: {text}\n{}", String::from_utf8_lossy(&output.stderr));
         text
     }
 
-    /// Starts a server of its own on `data`, with these lines in its configuration, and waits until it serves.
+    /// Starts a standalone server on `data` with extra configuration `lines`, and waits until it is ready.
     pub(crate) fn serve(&self, data: &Path, lines: &[&str]) -> Server<'_> {
         let port = ports::free_ports(1)[0];
         let mut config = format!(
@@ -58,24 +58,24 @@ impl Java {
         );
         lines.iter().for_each(|line| config += &format!("{line}\n"));
         let place = data.with_extension("cfg");
-        fs::write(&place, config).expect("a zoo.cfg");
+        fs::write(&place, config).expect("write zoo.cfg");
         let log = data.with_extension("log");
-        let output = File::create(&log).expect("a log file");
+        let output = File::create(&log).expect("create log file");
         let child = self
             .command("org.apache.zookeeper.server.quorum.QuorumPeerMain")
             .arg(place)
             .stdin(Stdio::null())
-            .stdout(output.try_clone().expect("a second handle"))
+            .stdout(output.try_clone().expect("clone log file handle"))
             .stderr(output)
             .spawn()
-            .expect("a Java that starts");
+            .expect("spawn java");
         let mut server = Server { java: self, port, log, child };
         server.wait_serving();
         server
     }
 }
 
-/// A server that runs. It is killed when it is dropped.
+/// A running server, killed on drop.
 pub(crate) struct Server<'a> {
     java: &'a Java,
     port: u16,
@@ -87,8 +87,8 @@ impl Server<'_> {
     fn wait_serving(&mut self) {
         let start = Instant::now();
         while !self.say("srvr").is_some_and(|answer| answer.contains("Mode:")) {
-            let ended = self.child.try_wait().expect("an exit status").is_some();
-            assert!(!ended && start.elapsed() < Duration::from_secs(60), "the server does not serve:\n{}", self.log());
+            let ended = self.child.try_wait().expect("poll server process").is_some();
+            assert!(!ended && start.elapsed() < Duration::from_secs(60), "server did not become ready:\n{}", self.log());
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -102,12 +102,12 @@ impl Server<'_> {
         Some(answer)
     }
 
-    /// All that it logged.
+    /// The server's log output.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// What its command-line client prints.
+    /// Runs `commands` in zkCli and returns its stdout.
     pub(crate) fn client(&self, commands: &str) -> String {
         let mut client = self
             .java
@@ -117,18 +117,18 @@ impl Server<'_> {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
-            .expect("a Java that starts");
-        let mut input = client.stdin.take().expect("its input");
+            .expect("spawn java");
+        let mut input = client.stdin.take().expect("stdin is piped");
         let commands = format!("{commands}\nquit\n");
         let feeder = std::thread::spawn(move || input.write_all(commands.as_bytes()));
-        let output = client.wait_with_output().expect("its output");
-        feeder.join().expect("a thread").expect("a client that listens");
+        let output = client.wait_with_output().expect("wait for client");
+        feeder.join().expect("join feeder thread").expect("write commands");
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
     pub(crate) fn kill(mut self) -> String {
-        self.child.kill().expect("a signal");
-        self.child.wait().expect("an exit status");
+        self.child.kill().expect("kill server");
+        self.child.wait().expect("wait for server");
         self.log()
     }
 }

@@ -1,13 +1,13 @@
-//! Transactions that are like no other, and a tree that is a list of them: what was lost, doubled or exchanged shows.
+//! Uniquely numbered transactions and a tree that lists them, to expose lost, duplicated or swapped transactions.
 
-#![allow(dead_code, reason = "fuzz and the benches use a part")]
+#![allow(dead_code, reason = "fuzz targets and benchmarks use only a subset")]
 
 use bytes::Bytes;
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Ticket};
 use storage::Disk;
 use zookeeper_storage::{OpenError, OpenedStoreParts, Options, SnapshotError, SnapshotReader, SnapshotWriter};
 
-/// Small enough that a short story fills several files.
+/// Small enough that a short test fills several files.
 pub(crate) const SMALL: Options = Options {
     preallocate_bytes: 8 << 10,
     step_bytes: 1 << 10,
@@ -19,16 +19,16 @@ pub(crate) const SMALL: Options = Options {
     alone: false,
 };
 
-/// A transaction, as it is remembered: where it stands, and its number.
+/// Identifies a transaction by its position and unique number.
 pub(crate) type Line = (Position, u64);
 
-/// A transaction of no sense but its zxid and its number.
+/// Builds a dummy transaction that carries only a zxid and a number.
 pub(crate) fn entry(position: Position, number: u64, filler: usize) -> Entry {
     let mut data = vec![0; 12];
     data.extend(position.zxid().to_be_bytes());
     data.extend([0; 12]);
     data.extend(number.to_be_bytes());
-    // Zeros and other bytes that a careless reader may take for something else.
+    // Pad with bytes that a buggy reader could misinterpret.
     data.resize(data.len() + filler, [0, b'B', 0xff][number as usize % 3]);
     Entry { position, kind: EntryKind::Command, data: Bytes::from(data) }
 }
@@ -37,18 +37,18 @@ pub(crate) fn line(entry: &Entry) -> Line {
     (entry.position, u64::from_be_bytes(entry.data[32..40].try_into().unwrap()))
 }
 
-/// What the state machine gives for a tree that holds these lines.
+/// The state machine's snapshot stream for a tree that contains `txns`.
 pub(crate) fn stream(position: Position, lines: &[Line]) -> Vec<u8> {
     let mut stream = position.zxid().to_be_bytes().to_vec();
     stream.extend(body(lines));
-    // A digest that says nothing true, but is of the right form.
+    // A well-formed dummy digest.
     stream.extend((position.zxid().max(1)).to_be_bytes());
     stream.extend(2i32.to_be_bytes());
     stream.extend(0x1234_u64.to_be_bytes());
     stream
 }
 
-/// The body of a snapshot: no sessions, no ACLs, the root, a node with the lines in it.
+/// A snapshot body with no sessions or ACLs, the root, and one node that lists `txns`.
 pub(crate) fn body(lines: &[Line]) -> Vec<u8> {
     let mut body = vec![0; 8];
     let data: Vec<u8> =
@@ -65,7 +65,7 @@ pub(crate) fn body(lines: &[Line]) -> Vec<u8> {
     body
 }
 
-/// The lines in a snapshot.
+/// Reads the transactions listed in a snapshot.
 pub(crate) fn lines(mut reader: SnapshotReader) -> Result<Vec<Line>, SnapshotError> {
     let mut stream = Vec::new();
     while let Some(chunk) = reader.next_chunk()? {
@@ -82,7 +82,7 @@ pub(crate) fn open(disk: &Disk, options: Options) -> Result<OpenedStoreParts, Op
     zookeeper_storage::open(disk.clone(), disk.clone(), options, || vec![Bytes::from(stream(Position::ZERO, &[]))])
 }
 
-/// Everything in the log, read back a little at a time.
+/// Reads the whole log in batches of `budget` bytes.
 pub(crate) fn log_lines(store: &OpenedStoreParts, budget: usize) -> Vec<Line> {
     let reader = store.log.reader();
     let mut all: Vec<Line> = Vec::new();
@@ -91,7 +91,7 @@ pub(crate) fn log_lines(store: &OpenedStoreParts, budget: usize) -> Vec<Line> {
         let read = reader.read(first, u64::MAX, budget).unwrap();
         let news: Vec<Line> = read.iter().map(line).filter(|line| all.last().is_none_or(|last| last < line)).collect();
         if let (Some(last), Some(first)) = (all.last(), read.first()) {
-            assert_eq!(*last, line(first), "an answer begins with the last entry at or before the one that is wanted");
+            assert_eq!(*last, line(first), "a read must start with the last entry at or before the requested zxid");
         }
         if news.is_empty() {
             return all;
@@ -100,7 +100,7 @@ pub(crate) fn log_lines(store: &OpenedStoreParts, budget: usize) -> Vec<Line> {
     }
 }
 
-/// The whole history of a server: what its newest snapshot holds and what its log holds after that. Where they overlap, they agree.
+/// Returns a server's full history from its newest snapshot and its log, and asserts that they agree where they overlap.
 pub(crate) fn history(store: &OpenedStoreParts) -> Vec<Line> {
     let mut all = store.newest.as_ref().map_or_else(Vec::new, |newest| lines(newest.read().unwrap()).unwrap());
     let log = log_lines(store, 700);
@@ -108,28 +108,28 @@ pub(crate) fn history(store: &OpenedStoreParts) -> Vec<Line> {
         match all.binary_search_by_key(&line.0, |line| line.0) {
             Ok(at) => assert_eq!(all[at], line, "log and snapshot differ"),
             Err(at) => {
-                assert_eq!(at, all.len(), "the log holds {}, which the snapshot does not", line.0);
+                assert_eq!(at, all.len(), "log contains {}, but the snapshot does not", line.0);
                 all.push(line);
             }
         }
     }
-    // Who lags is sent this: it must be all that there was.
-    assert!(all.ends_with(&log), "the log has a gap: {log:?} of {all:?}");
+    // Lagging followers catch up from the log, so it must be contiguous.
+    assert!(all.ends_with(&log), "log has a gap: {log:?} is not a suffix of {all:?}");
     let recovered = &store.recovered;
     assert_eq!(recovered.last, all.last().map_or(Position::ZERO, |line| line.0));
     let tail: Vec<Line> = recovered.tail.iter().map(line).collect();
-    assert!(all.ends_with(&tail), "the tail is the end");
+    assert!(all.ends_with(&tail), "tail is not a suffix of the history");
     let before = all[..all.len() - tail.len()].last().map_or(Position::ZERO, |line| line.0);
     let fits = recovered.before == before || (recovered.before.index == 0 && recovered.before > before);
     assert!(
         fits,
-        "{} is said to be before the tail {tail:?}, not {before}; snapshot {}, base {}",
+        "got {} as the position before tail {tail:?}, expected {before}; snapshot {}, base {}",
         recovered.before, recovered.snapshot, recovered.base
     );
     all
 }
 
-/// Takes a snapshot of these lines.
+/// Writes `stream` to a snapshot in small chunks.
 pub(crate) fn fill(mut writer: SnapshotWriter, stream: &[u8]) -> Result<SnapshotWriter, storage::Fault> {
     for piece in stream.chunks(100) {
         writer.write(piece)?;
@@ -137,13 +137,12 @@ pub(crate) fn fill(mut writer: SnapshotWriter, stream: &[u8]) -> Result<Snapshot
     Ok(writer)
 }
 
-/// Appends with tickets of their own.
 pub(crate) fn persist(ticket: u64, promise: Option<Promise>, append: Option<Append>) -> Persist {
     Persist { ticket: Ticket(ticket), promise, append }
 }
 
-/// A few entries that follow `last`, some of them in a new epoch; all of them if others followed it before (`anew`): no zxid is ever
-/// given to two transactions.
+/// Generates a few entries after `last`, possibly advancing to `epoch`. After a truncation all of them are in the new epoch, so
+/// that no zxid is reused.
 pub(crate) fn follow(chance: &mut Chance, last: Position, epoch: u64, anew: bool, written: &mut u64) -> Vec<Entry> {
     let mut position = last;
     (0..chance.below(6))

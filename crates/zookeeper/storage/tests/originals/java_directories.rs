@@ -1,4 +1,5 @@
-//! Folders that Java's server starts on, however odd: here they are as it leaves them, and where Java is at hand it confirms that.
+//! Unusual data directories that Java can produce and start from. If Java is installed, each test confirms that it accepts the
+//! directory.
 
 use crate::java_server::Java;
 use crate::trees::{exists, open, open_as, restore, tree};
@@ -10,7 +11,6 @@ use tempfile::TempDir;
 use znodes::{Acl, Change, Header, Id, Permissions, Txn, TxnOpCode};
 use zookeeper_storage::{LogError, OpenError, Options, Warning};
 
-/// What a server writes that stands alone.
 const ALONE: Options = Options {
     preallocate_bytes: 64 << 10,
     step_bytes: 4 << 10,
@@ -22,13 +22,13 @@ const ALONE: Options = Options {
     alone: true,
 };
 
-/// A server's folder, as Java left it.
+/// A data directory as Java would write it.
 struct Folder {
     root: TempDir,
 }
 
 impl Folder {
-    /// With a snapshot of the empty tree, which stands for `zxid`.
+    /// Creates a directory with a snapshot of the empty tree at `zxid`.
     fn new(zxid: u64) -> Folder {
         let folder = Folder { root: tempfile::tempdir().unwrap() };
         drop(open(&folder.data()));
@@ -36,7 +36,7 @@ impl Folder {
             folder.snapshot(zxid, &[]);
             folder.remove("snapshot.0");
         }
-        // Java's servers know these only where there are several.
+        // Java writes the epoch files only in an ensemble.
         folder.remove("acceptedEpoch");
         folder.remove("currentEpoch");
         folder
@@ -54,7 +54,7 @@ impl Folder {
         fs::remove_file(self.file(name)).unwrap();
     }
 
-    /// A snapshot of what these transactions make of an empty tree.
+    /// Writes a snapshot at `zxid` of an empty tree with the transactions in `before` applied.
     fn snapshot(&self, zxid: u64, before: &[Vec<u8>]) {
         let other = tempfile::tempdir().unwrap();
         let store = open(other.path());
@@ -76,7 +76,7 @@ impl Folder {
         fs::copy(other.path().join("version-2").join(&name), self.file(&name)).unwrap();
     }
 
-    /// The file of the log that begins with the first of these.
+    /// Writes `payloads` to a log file and returns its name.
     fn log(&self, payloads: &[Vec<u8>]) -> String {
         let mut log = b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0".to_vec();
         for payload in payloads {
@@ -92,7 +92,7 @@ impl Folder {
         name
     }
 
-    /// Java's server starts on it, with these lines in its zoo.cfg. It gets a copy.
+    /// Asserts that Java starts on a copy of the directory, with `lines` added to zoo.cfg.
     fn suits_java(&self, lines: &[&str]) {
         let Some(java) = Java::find("zookeeper-3.9.3") else { return };
         let copy = self.root.path().join("copy");
@@ -125,7 +125,7 @@ fn create_for(zxid: u64, path: &str, scheme: &str, id: &str) -> Vec<u8> {
     payload(zxid, TxnOpCode::CREATE, change)
 }
 
-/// What Java makes of a request that it cannot read: MARSHALLINGERROR.
+/// The MARSHALLINGERROR transaction that Java logs for a request that it cannot parse.
 fn unreadable(zxid: u64) -> Vec<u8> {
     payload(zxid, TxnOpCode::ERROR, Change::Error { code: -5 })
 }
@@ -140,11 +140,11 @@ fn damage(file: &Path, place: usize) {
 fn a_request_that_java_could_not_read_has_the_zxid_of_the_one_before_it() {
     let folder = Folder::new(0);
     folder.log(&[create(1, "/one"), unreadable(1), create(2, "/two"), unreadable(2)]);
-    // And once more, where a new file begins.
+    // The second duplicate is at a file boundary.
     folder.log(&[create(3, "/three")]);
     folder.suits_java(&[]);
     folder.holds(&["/one", "/two", "/three"]);
-    // Another transaction under that zxid is none of Java's.
+    // Java never logs a different transaction with the same zxid.
     folder.log(&[create(2, "/other"), create(3, "/three")]);
     let refused = open_as(&folder.data(), Options::default()).err().unwrap();
     assert!(matches!(refused, OpenError::Log(LogError::Inconsistent { .. })), "{refused}");
@@ -156,7 +156,7 @@ fn such_a_request_may_be_the_first_of_an_epoch() {
     folder.log(&[create(0x4_0000_0001, "/one"), unreadable(0x5_0000_0000), create(0x5_0000_0001, "/two")]);
     folder.suits_java(&[]);
     folder.holds(&["/one", "/two"]);
-    // Also where an older file is gone.
+    // This also applies if the older log file was purged.
     let folder = Folder::new(0x4_0000_0007);
     folder.log(&[unreadable(0x5_0000_0000), create(0x5_0000_0001, "/two")]);
     folder.suits_java(&[]);
@@ -168,7 +168,7 @@ fn the_counter_of_a_server_that_stands_alone_runs_over_into_the_epoch() {
     let folder = Folder::new(0xffff_fffd);
     folder.log(&[create(0xffff_fffe, "/a"), create(0xffff_ffff, "/b"), create(0x1_0000_0000, "/c"), create(0x1_0000_0001, "/d")]);
     folder.log(&[create(0x1_0000_0002, "/e")]);
-    // It was one of several before.
+    // Epoch files left over from an ensemble.
     fs::write(folder.file("currentEpoch"), "0").unwrap();
     fs::write(folder.file("acceptedEpoch"), "0").unwrap();
     folder.suits_java(&[]);
@@ -193,11 +193,11 @@ fn damage_in_a_file_that_a_snapshot_makes_superfluous_stops_nobody() {
     damage(&folder.file(&middle), 60);
     let store = open(&folder.data());
     assert!(matches!(store.warnings[..], [Warning::LogSkipped(_), Warning::LogSkipped(_)]), "{:?}", store.warnings);
-    assert!(store.warnings[0].to_string().contains("log.1 is damaged"), "{}", store.warnings[0]);
+    assert!(store.warnings[0].to_string().contains("log.1 is corrupt"), "{}", store.warnings[0]);
     assert_eq!(store.recovered.base, Position::from_zxid(4));
     drop(store);
     folder.holds(&["/n1", "/n4", "/n5", "/n6"]);
-    // What no snapshot holds is needed.
+    // Without the snapshot, the corruption is fatal.
     folder.remove("snapshot.4");
     let refused = open_as(&folder.data(), Options::default()).err().unwrap();
     assert!(matches!(refused, OpenError::Log(LogError::Damaged { .. })), "{refused}");
@@ -246,7 +246,7 @@ fn a_leaders_snapshot_that_never_came_whole_is_not_missed() {
     folder.log(std::slice::from_ref(&one));
     fs::write(folder.file("currentEpoch"), "1").unwrap();
     fs::write(folder.file("acceptedEpoch"), "3").unwrap();
-    // Java's server was killed while it wrote this. It had not told anybody that it has it: that would be in currentEpoch.
+    // Java was killed while writing this snapshot. currentEpoch shows that it was never acknowledged.
     folder.snapshot(0x2_0000_0009, &[one]);
     let bytes = fs::read(folder.file("snapshot.200000009")).unwrap();
     fs::write(folder.file("snapshot.200000009"), &bytes[..bytes.len() / 2]).unwrap();
@@ -256,7 +256,7 @@ fn a_leaders_snapshot_that_never_came_whole_is_not_missed() {
     drop(store);
     assert!(open(&folder.data()).warnings.is_empty());
     folder.holds(&["/one"]);
-    // Had it entered that epoch, something would be lost.
+    // If the server had entered that epoch, acknowledged data would be lost.
     fs::write(folder.file("snapshot.200000009"), &bytes[..bytes.len() / 2]).unwrap();
     fs::write(folder.file("currentEpoch"), "2").unwrap();
     assert!(matches!(open_as(&folder.data(), Options::default()), Err(OpenError::Snapshot(_))));
@@ -275,12 +275,12 @@ fn who_stands_alone_goes_on_in_its_epoch_unless_others_wrote_there() {
         }
     };
     assert_eq!((look(true), look(true)), ((0, true), (0, true)));
-    // It was one of several for a while, up to epoch 5. Epoch 6 is to be its own.
+    // The server is in an ensemble until epoch 5, so its standalone epoch is 6.
     assert_eq!(look(false), (0, false));
     promise(5);
     assert_eq!((look(true), look(true)), ((5, false), (5, false)));
     promise(6);
     assert_eq!((look(true), look(true)), ((6, true), (6, true)));
-    // Once there are others again, nothing is its own any more.
+    // Rejoining an ensemble invalidates the standalone epoch.
     assert_eq!((look(false), look(true)), ((6, false), (6, false)));
 }
