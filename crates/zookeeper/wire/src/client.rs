@@ -5,7 +5,7 @@
 //! server → client   │ length │ ConnectResponse │    then  │ length │ xid: int │ zxid: long │ err: int │ record, if err is 0 │ …
 //! ```
 //!
-//! Replies come in the order of their requests. Some xids are not the client's: see [`xid`].
+//! Replies are sent in request order. Some xids are reserved: see [`xid`].
 
 mod call;
 mod connect;
@@ -36,15 +36,15 @@ pub mod xid {
     pub const SET_WATCHES: i32 = -8;
 }
 
-/// The longest frame that a server takes unless configured otherwise (`jute.maxbuffer`).
+/// Default maximum frame size (`jute.maxbuffer`).
 pub const FRAME_LIMIT: usize = 0xf_ffff;
 
-/// Takes a frame off `buffer`, once it is whole; `None` until more bytes come. After an error the connection is to be closed, as Java does
-/// ("Len error"). A server looks for [`crate::words::FourLetterWord`] before it looks for the first frame.
+/// Splits a complete frame off `buffer`, or returns `None` if more bytes are needed. On error, the caller must close the
+/// connection, as Java does ("Len error"). A server must check for a [`crate::words::FourLetterWord`] before the first frame.
 pub fn frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, Malformed> {
     let Some(length) = buffer.first_chunk().map(|length| i32::from_be_bytes(*length)) else { return Ok(None) };
     let Some(within) = usize::try_from(length).ok().filter(|&within| within <= limit) else {
-        return Err(Malformed::number(0, format!("the length of a frame, at most {limit}"), length.into()));
+        return Err(Malformed::number(0, format!("a frame length of at most {limit}"), length.into()));
     };
     if buffer.len() - 4 < within {
         return Ok(None);

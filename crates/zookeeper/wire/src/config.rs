@@ -1,5 +1,5 @@
-//! The text that says who is a member and how votes are counted: the lines of the dynamic configuration, what notifications and
-//! NEWLEADER carry, and the data of `/zookeeper/config` (Java: `QuorumMaj.toString`, `QuorumHierarchical.toString`).
+//! The text format for ensemble membership and quorum rules. It is used in the dynamic configuration file, in notifications and
+//! NEWLEADER, and as the data of `/zookeeper/config` (Java: `QuorumMaj.toString`, `QuorumHierarchical.toString`).
 //!
 //! ```text
 //! server.1=10.0.0.1:2888:3888:participant;0.0.0.0:2181
@@ -10,7 +10,7 @@
 //! version=100000003
 //! ```
 //!
-//! The order of the lines means nothing, so two texts are compared by what they say.
+//! Line order is insignificant, so configurations are compared in parsed form.
 
 mod address;
 mod membership;
@@ -33,25 +33,25 @@ use std::fmt;
 pub struct Ensemble {
     /// The servers, by `myid`.
     pub servers: BTreeMap<NodeId, Server>,
-    /// Groups of servers, by number, for hierarchical quorums. Empty: majorities of all.
+    /// Server groups by id, for hierarchical quorums. Empty for majority quorums.
     pub groups: BTreeMap<u64, Vec<NodeId>>,
     /// The configured weights of servers. The default weight is 1.
     pub weights: BTreeMap<NodeId, u64>,
-    /// The zxid of the transaction that made it so; 0: it was so from the beginning.
+    /// The zxid of the transaction that created this configuration, or 0 for the initial one.
     pub version: u64,
 }
 
 /// An invalid line in a configuration text.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BadLine {
-    /// Its number, from 1.
+    /// The 1-based line number.
     pub line: usize,
-    /// What is wrong with it, as a sentence without its end.
+    /// The error message, without a trailing period.
     pub why: String,
 }
 
 impl Ensemble {
-    /// Who votes, how votes are weighed, and who only listens.
+    /// Returns the voters, learners and vote weights.
     pub fn configuration(&self) -> Configuration {
         let mut configuration = Configuration::default();
         for (&id, server) in &self.servers {

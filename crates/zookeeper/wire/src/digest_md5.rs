@@ -1,60 +1,61 @@
-//! DIGEST-MD5 (RFC 2831), with which clients log in to servers, and servers to each other, as Java's do (`com.sun.security.sasl.digest`):
+//! DIGEST-MD5 (RFC 2831) for client and peer authentication, compatible with Java (`com.sun.security.sasl.digest`):
 //!
 //! ```text
-//!   who logs in                                          who is logged in to
-//!       │  ◀── challenge: a nonce ───────────────────────────  │  [`Service::challenge`]
-//!       │  ─── an answer that only the password makes ───────▶  │  [`Service::judge`]
-//!       │  ◀── the same from the other side: `rspauth=…` ─────  │
+//!   client                                            server
+//!     │  ◀── challenge with a nonce ──────────────────  │  `Service::challenge`
+//!     │  ─── response derived from the password ─────▶  │  `Service::verify`
+//!     │  ◀── the server's proof: `rspauth=…` ─────────  │
 //! ```
 //!
-//! What is said afterwards is neither signed nor encrypted.
+//! Subsequent traffic is neither signed nor encrypted.
 
 use consensus::SmallMap;
 use md5::{Digest, Md5};
 
-/// Longer answers are none (RFC 2831 §2.1.2).
+/// Maximum size of a digest response (RFC 2831 §2.1.2).
 const ANSWER_BYTES_MAX: usize = 4096;
-/// How often a nonce was used. Java goes by this, whatever the answer says.
+/// Java always uses this nonce count, regardless of the one in the response.
 const ONCE: &[u8] = b"00000001";
 
-/// The service that a client or a server logs in to.
+/// The SASL service that a client or peer authenticates to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Service {
     protocol: &'static str,
-    /// In the place of a server's name.
+    /// Also used as the server name.
     realm: &'static str,
 }
 
-/// A server, by its clients (Java: `ZooKeeperSaslServer`).
+/// The service for client connections (Java: `ZooKeeperSaslServer`).
 pub const CLIENTS: Service = Service { protocol: "zookeeper", realm: "zk-sasl-md5" };
-/// A server, by another one (Java: `QuorumAuth`).
+/// The service for peer connections (Java: `QuorumAuth`).
 pub const SERVERS: Service = Service { protocol: "zookeeper-quorum", realm: "zk-quorum-sasl-md5" };
 
 /// A user who has proved knowledge of the password.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthenticatedUser {
-    /// The user.
+    /// The user name.
     pub user: String,
-    /// Shows the other side that the password is known here, too.
+    /// The `rspauth` reply, which proves that the server also knows the password.
     pub reply: String,
 }
 
 /// The response to a challenge.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ComputedDigestResponse {
-    /// The answer.
+    /// The encoded response.
     pub text: Vec<u8>,
     /// The reply expected from a server that knows the password.
     pub reply: String,
 }
 
 impl Service {
-    /// What is to be answered. A nonce is used once, and nobody knows it before.
+    /// Builds a challenge. The nonce must be unpredictable and used only once.
     pub fn challenge(&self, nonce: &str) -> String {
         format!("realm=\"{}\",nonce=\"{nonce}\",charset=utf-8,algorithm=md5-sess", self.realm)
     }
 
-    /// Judges the answer to the challenge with this nonce. `password` knows the users. An error says for operators why it is none.
+    /// Verifies the response to the challenge with `nonce`. `password` looks up a user's password. The error is a message for the
+    /// operator.
     pub fn judge<'a>(
         &self,
         nonce: &str,
@@ -62,33 +63,33 @@ impl Service {
         password: impl FnOnce(&str) -> Option<&'a str>,
     ) -> Result<AuthenticatedUser, &'static str> {
         if answer.len() > ANSWER_BYTES_MAX {
-            return Err("the answer to the challenge is too long");
+            return Err("digest response is too long");
         }
-        let answer = Directives::read(answer).ok_or("the answer to the challenge cannot be read")?;
+        let answer = Directives::read(answer).ok_or("malformed digest response")?;
         if answer.get("nonce") != Some(nonce.as_bytes()) {
-            return Err("that is the answer to another challenge");
+            return Err("nonce does not match the challenge");
         }
         let uri = answer.get("digest-uri").unwrap_or_default();
         if answer.get("realm") != Some(self.realm.as_bytes()) || !uri.eq_ignore_ascii_case(self.uri().as_bytes()) {
-            return Err("that is a login to another service");
+            return Err("realm or digest-uri does not match this service");
         }
         if answer.get("qop").is_some_and(|protection| protection != b"auth") {
-            return Err("what is said afterwards is to be signed or encrypted, which ZooKeeper does not do");
+            return Err("unsupported qop: ZooKeeper does not support SASL signing or encryption");
         }
         let is_utf8 = answer.get("charset").is_some();
-        let user = answer.get("username").map(|name| text(name, is_utf8)).ok_or("the answer to the challenge names no user")?;
-        let client_nonce = answer.get("cnonce").ok_or("the answer to the challenge has no cnonce")?;
-        let password = password(&user).ok_or("there is no such user")?;
+        let user = answer.get("username").map(|name| text(name, is_utf8)).ok_or("digest response has no username")?;
+        let client_nonce = answer.get("cnonce").ok_or("digest response has no cnonce")?;
+        let password = password(&user).ok_or("unknown user")?;
         let proof = DigestInput { service: self, nonce: nonce.as_bytes(), client_nonce, user: &user, password };
         let (response, reply) = proof.make(uri, answer.get("authzid"));
-        // Both are digests of a nonce that is used once: how long it takes to compare them helps nobody.
+        // A constant-time comparison is unnecessary: both digests depend on a single-use nonce.
         if answer.get("response") != Some(response.as_bytes()) {
-            return Err("the password is wrong");
+            return Err("incorrect password");
         }
         Ok(AuthenticatedUser { user, reply: format!("rspauth={reply}") })
     }
 
-    /// Answers a challenge. `None`: it is none of DIGEST-MD5.
+    /// Computes the response to a challenge. Returns `None` if the challenge is not valid DIGEST-MD5.
     pub fn answer(&self, challenge: &[u8], client_nonce: &str, user: &str, password: &str) -> Option<ComputedDigestResponse> {
         let challenge = Directives::read(challenge)?;
         let nonce = challenge.get("nonce")?;
@@ -119,7 +120,7 @@ struct DigestInput<'a> {
 }
 
 impl DigestInput<'_> {
-    /// The proof of who logs in, and the other side's (RFC 2831 §2.1.2.1 and §2.1.3).
+    /// Computes the client's `response` and the server's `rspauth` (RFC 2831 §2.1.2.1 and §2.1.3).
     fn make(&self, uri: &[u8], on_behalf_of: Option<&[u8]>) -> (String, String) {
         let DigestInput { service, nonce, client_nonce, user, password } = self;
         let secret = Md5::digest([&bytes(user), service.realm.as_bytes(), &bytes(password)].join(&b':'));
@@ -141,7 +142,7 @@ fn hex(bytes: &[u8]) -> String {
     Md5::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Latin letters are one byte each, whatever the client writes otherwise (RFC 2831 §2.1.2.1).
+/// Encodes as Latin-1 if possible, regardless of the client's charset (RFC 2831 §2.1.2.1).
 fn bytes(text: &str) -> Vec<u8> {
     let latin: Option<Vec<u8>> = text.chars().map(|letter| u8::try_from(u32::from(letter)).ok()).collect();
     latin.unwrap_or_else(|| text.as_bytes().to_vec())
@@ -151,7 +152,7 @@ fn text(bytes: &[u8], is_utf8: bool) -> String {
     if is_utf8 { String::from_utf8_lossy(bytes).into_owned() } else { bytes.iter().map(|&byte| char::from(byte)).collect() }
 }
 
-/// `name=value,name="value"`, each name once.
+/// A `name=value,name="value"` list with unique names.
 struct Directives(SmallMap<String, Vec<u8>>);
 
 impl Directives {
@@ -179,7 +180,7 @@ impl Directives {
     }
 }
 
-/// A value, and what stands behind it.
+/// Parses one value, and returns it with the remaining input.
 fn value(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let Some(quoted) = text.strip_prefix(b"\"") else {
         let end = text.iter().position(|&byte| byte == b',').unwrap_or(text.len());
@@ -201,7 +202,7 @@ fn value(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
 mod tests {
     use super::*;
 
-    /// What ZooKeeper's own client answered to this challenge of Java's server, and what that replied.
+    /// An exchange captured between the Java client and a Java server.
     const NONCE: &str = "Pbpj1oshNOgRlKqgdEHNYBA4YFvSYVufgUhIPvFh";
     const ANSWER: &str = "charset=utf-8,username=\"bob\",realm=\"zk-sasl-md5\",nonce=\"Pbpj1oshNOgRlKqgdEHNYBA4YFvSYVufgUhIPvFh\",nc=00000001,cnonce=\"OrApypwDM9QtFGDYovmSiIw3Y+fpojFJX205E8LJ\",digest-uri=\"zookeeper/zk-sasl-md5\",maxbuf=65536,response=c4878a9559cd3b9dccb0da77b31cf0ba,qop=auth,authzid=\"bob\"";
     const REPLY: &str = "rspauth=6265d8b6bdd78cbbb5190c7d949c3aa0";
@@ -245,7 +246,7 @@ mod tests {
         }
         let (wrong, none) =
             (CLIENTS.judge(NONCE, ANSWER.as_bytes(), |_| Some("x")), CLIENTS.judge(NONCE, ANSWER.as_bytes(), |_| None));
-        assert_eq!((wrong, none), (Err("the password is wrong"), Err("there is no such user")));
+        assert_eq!((wrong, none), (Err("incorrect password"), Err("unknown user")));
     }
 
     #[test]
@@ -259,13 +260,13 @@ mod tests {
         let challenge = SERVERS.challenge("n\\1");
         assert_eq!(challenge, "realm=\"zk-quorum-sasl-md5\",nonce=\"n\\1\",charset=utf-8,algorithm=md5-sess");
         let answered = |user: &str, password: &str| {
-            let answer = SERVERS.answer(SERVERS.challenge("n1").as_bytes(), "c", user, password).expect("a challenge");
+            let answer = SERVERS.answer(SERVERS.challenge("n1").as_bytes(), "c", user, password).expect("valid challenge");
             SERVERS.judge("n1", &answer.text, |_| Some("s€cret")).map(|proven| (proven.user, proven.reply == answer.reply))
         };
         assert_eq!(answered("a\"b\\c", "s€cret"), Ok(("a\"b\\c".to_owned(), true)));
-        assert_eq!(answered("a", "x"), Err("the password is wrong"));
+        assert_eq!(answered("a", "x"), Err("incorrect password"));
         assert_eq!(SERVERS.answer(b"rspauth=1", "c", "a", "b"), None);
-        let answer = SERVERS.answer(SERVERS.challenge("n1").as_bytes(), "c", "a", "b").expect("a challenge");
-        assert_eq!(CLIENTS.judge("n1", &answer.text, |_| Some("b")), Err("that is a login to another service"));
+        let answer = SERVERS.answer(SERVERS.challenge("n1").as_bytes(), "c", "a", "b").expect("valid challenge");
+        assert_eq!(CLIENTS.judge("n1", &answer.text, |_| Some("b")), Err("realm or digest-uri does not match this service"));
     }
 }

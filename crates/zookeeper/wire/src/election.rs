@@ -1,4 +1,5 @@
-//! The protocol of the election port: a greeting that identifies the sender, then its votes (Java: `QuorumCnxManager`, `FastLeaderElection`).
+//! The election port protocol: an initial message that identifies the sender, followed by notifications (Java:
+//! `QuorumCnxManager`, `FastLeaderElection`).
 
 mod greeting;
 mod notification;
@@ -6,8 +7,8 @@ mod notification;
 pub use greeting::InitialMessage;
 pub use notification::{ReceivedNotification, VERSION, encode, frame, notification};
 
-/// The longest frame that is taken (Java: `QuorumCnxManager.PACKETMAXSIZE`).
+/// Maximum frame size (Java: `QuorumCnxManager.PACKETMAXSIZE`).
 pub const FRAME_LIMIT: usize = 512 << 10;
 
-/// The longest list of addresses that is taken in a greeting (Java: `QuorumCnxManager.maxBuffer`).
+/// Maximum size of the address list in an initial message (Java: `QuorumCnxManager.maxBuffer`).
 pub const ADDRESSES_LIMIT: usize = 2048;

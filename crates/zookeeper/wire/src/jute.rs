@@ -1,4 +1,4 @@
-//! Jute, the encoding that everything of ZooKeeper's is written in: big-endian numbers, lengths before contents, no tags.
+//! Jute, ZooKeeper's serialization format: big-endian numbers, length prefixes and no tags.
 //!
 //! ```text
 //! boolean  1 byte: 0 is false            ustring   int length, then UTF-8 (Java: [`znodes::text`]); length −1: null
@@ -6,7 +6,7 @@
 //! long     8 bytes                       vector    int count, then the items; count −1: null
 //! ```
 //!
-//! A record is its fields, one after the other.
+//! A record is the concatenation of its fields.
 
 mod reader;
 mod records;

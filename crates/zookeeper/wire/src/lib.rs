@@ -1,24 +1,24 @@
-//! ZooKeeper's wire formats: jute records, client requests and replies, election notifications, quorum packets, transactions.
+//! ZooKeeper's wire formats: jute records, client requests and replies, election notifications, quorum packets and transactions.
 //!
-//! Quorate serves ZooKeeper's clients and runs in one ensemble with ZooKeeper's servers, so every byte here is ZooKeeper's (3.9.3's, where versions
-//! differ). Other crates use this one to decode bytes from a client, a peer or the log, and to encode what they send. No sockets and no files.
+//! Quorate serves ZooKeeper clients and joins ensembles with Java servers, so these formats match ZooKeeper byte for byte (3.9.3,
+//! where versions differ). This crate encodes and decodes data for clients, peers and the log. It does no I/O.
 //!
-//! | bytes | module | meaning |
+//! | Format | Module | Decoded form |
 //! |---|---|---|
-//! | fields and records | [`jute`] | numbers, strings, lists |
-//! | a client's requests, their replies, watch events; both sides | [`client`] | requests and answers of [`znodes`] |
-//! | session ids and passwords | [`session`] | |
-//! | four-letter words | [`words`] | |
-//! | logins of clients and servers | [`digest_md5`] | who it is |
-//! | the election port | [`election`] | [`zab::Notification`] |
-//! | the quorum port | [`quorum`] | [`zab::Packet`] |
-//! | writes on their way to the leader | [`request`] | [`znodes::ClientWriteRequest`] |
-//! | transactions in the log | [`txn`] | [`znodes::Txn`] |
-//! | the text that says who is a member | [`config`] | [`consensus::Configuration`] and addresses |
+//! | Fields and records | [`jute`] | numbers, strings, lists |
+//! | Client requests, replies and watch events (both sides) | [`client`] | [`znodes`] requests and responses |
+//! | Session ids and passwords | [`session`] | |
+//! | Four-letter words | [`words`] | |
+//! | Client and peer authentication | [`digest_md5`] | user name |
+//! | Election port | [`election`] | [`zab::Notification`] |
+//! | Quorum port | [`quorum`] | [`zab::Packet`] |
+//! | Writes forwarded to the leader | [`request`] | [`znodes::ClientWriteRequest`] |
+//! | Logged transactions | [`txn`] | [`znodes::Txn`] |
+//! | Dynamic configuration | [`config`] | [`consensus::Configuration`] and addresses |
 //!
-//! Bytes from outside are parsed once, here, and what cannot be parsed is a [`Malformed`] that says where and what was expected.
-//! Nothing here panics on what a peer, a client or a disk says, and nothing is allocated on the word of a length or count: memory
-//! grows with bytes received.
+//! Untrusted input is parsed once, here. Invalid input yields a [`Malformed`] with the offset and the expected value. No input
+//! from a peer, a client or the disk causes a panic. Length and count fields are never trusted for allocation: memory grows only
+//! with the bytes received.
 
 #![forbid(unsafe_code)]
 

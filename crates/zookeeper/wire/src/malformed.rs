@@ -6,11 +6,11 @@ use std::fmt;
 /// A decoding error: its offset, and what was expected there.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Malformed {
-    /// Bytes from the beginning of what was being read.
+    /// Byte offset from the start of the input.
     pub offset: usize,
-    /// What should have stood there.
+    /// Description of the expected value.
     pub expected: Cow<'static, str>,
-    /// The number that stood there, if it was one.
+    /// The actual value, if it is a number.
     pub found: Option<i64>,
 }
 

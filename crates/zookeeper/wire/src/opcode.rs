@@ -1,6 +1,6 @@
-//! The numbers of the operations (Java: `ZooDefs.OpCode`).
+//! Operation codes (Java: `ZooDefs.OpCode`).
 
-#![expect(missing_docs, reason = "the names are ZooKeeper's own")]
+#![expect(missing_docs, reason = "names mirror ZooKeeper's")]
 
 pub const CREATE: i32 = 1;
 pub const DELETE: i32 = 2;

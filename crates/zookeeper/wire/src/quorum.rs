@@ -1,11 +1,10 @@
-//! The protocol between a leader and its learner on the quorum port (Java: `QuorumPacket`, `Leader`, `LearnerHandler`, `Learner`).
+//! The protocol between a leader and a learner on the quorum port (Java: `QuorumPacket`, `Leader`, `LearnerHandler`, `Learner`).
 //!
 //! ```text
 //! │ type: int │ zxid: long │ data: buffer or null │ authinfo: vector of ids or null │
 //! ```
 //!
-//! Packets follow each other without a length around them, so the end of one is found by reading it. After SNAP comes the snapshot
-//! itself: see [`snapshot`].
+//! Packets have no length prefix, so a packet must be parsed to find its end. SNAP is followed by the snapshot: see [`snapshot`].
 
 mod decode;
 mod encode;
@@ -15,5 +14,5 @@ pub mod snapshot;
 pub use decode::{PacketExtras, ReceivedPacket, TXN_MAX, decode, decode_from_leader};
 pub use encode::SenderInfo;
 
-/// The version of the protocol that there is, as learners and leaders announce it.
+/// The protocol version that learners and leaders announce.
 pub const PROTOCOL_VERSION: i32 = 0x10000;

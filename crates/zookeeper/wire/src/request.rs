@@ -1,8 +1,8 @@
-//! Writes on their way to the leader: the REQUEST packet.
+//! The REQUEST packet, which forwards a write to the leader.
 //!
 //! ```text
-//! │ type 1 │ zxid −1 │ length │ session: long │ cxid: int │ operation: int │ the client's record │ ids of the client │
-//! └──────────────────────────── a QuorumPacket, whose data is this ──────────────────────────┘
+//! │ type 1 │ zxid −1 │ length │ session: long │ cxid: int │ operation: int │ the client's record │ the client's identities │
+//!                             └──────────────────── data of the QuorumPacket ────────────────────┘
 //! ```
 
 use crate::jute::{Reader, Writer};
@@ -12,19 +12,19 @@ use crate::{Malformed, opcode};
 use bytes::{Bytes, BytesMut};
 use znodes::{ClientWriteRequest, ErrorCode, WriteOp};
 
-/// Session and cxid, as one number: what names a write in the log.
+/// Packs a session and a cxid into the id that identifies a write in the log.
 pub fn id(session: i64, cxid: i32) -> u128 {
     u128::from(session as u64) << 32 | u128::from(cxid as u32)
 }
 
-/// A write, as the whole packet that takes it to the leader.
+/// Encodes a write as a complete REQUEST packet.
 pub fn encode(request: &ClientWriteRequest) -> Bytes {
     let mut out = BytesMut::with_capacity(128);
     append(request, &mut out);
     out.freeze()
 }
 
-/// The same, appended to `out`.
+/// Like [`encode`], but appends to `out`.
 pub fn append(request: &ClientWriteRequest, out: &mut BytesMut) {
     Writer::append(out, |writer| write(request, writer));
 }
@@ -41,8 +41,8 @@ fn write(request: &ClientWriteRequest, writer: &mut Writer) {
     writer.ids(&request.ids);
 }
 
-/// Decodes the write in a packet. Invalid operations are refused through the log ([`WriteOp::Refused`]), so that the client gets a reply. An
-/// error means that the packet itself is malformed.
+/// Decodes the write in a packet. Invalid operations are rejected through the log ([`WriteOp::Rejected`]), so that the client
+/// gets a reply. An error means that the packet itself is malformed.
 pub fn decode(packet: &Bytes, limit: usize) -> Result<ClientWriteRequest, Malformed> {
     let mut reader = Reader::new(packet, packet.len());
     let kind = reader.int()?;
@@ -50,28 +50,29 @@ pub fn decode(packet: &Bytes, limit: usize) -> Result<ClientWriteRequest, Malfor
         return Err(Malformed::number(0, "a REQUEST", kind.into()));
     }
     reader.long()?;
-    let Some(data) = reader.buffer()? else { return reader.refuse("data of a REQUEST") };
+    let Some(data) = reader.buffer()? else { return reader.refuse("non-null REQUEST data") };
     let ids = reader.ids()?;
 
     let mut reader = Reader::new(&data, limit);
     let (session, cxid, operation) = (reader.long()?, reader.int()?, reader.int()?);
     let record = reader.rest();
-    // Java's servers answer what they do not know themselves, and forward nothing of the kind.
+    // Java servers reject unknown operations locally and never forward them.
     let unknown = WriteOp::Refused { op: operation, error: ErrorCode::Unimplemented };
     let op = read_write(operation, &record, limit).unwrap_or(unknown);
     Ok(ClientWriteRequest { session, cxid, ids, op })
 }
 
-/// The operation that a REQUEST's data asks for.
+/// Returns the opcode in a REQUEST's data.
 pub(crate) fn operation_of(data: &[u8]) -> Option<i32> {
     data.get(12..)?.first_chunk().map(|int| i32::from_be_bytes(*int))
 }
 
-/// The packet with which a learner asks the leader to reply once everything proposed so far is committed. It needs no session of its own:
-/// the leader replies to the learner that asked, in order.
+/// Encodes a learner's sync request. The leader responds once everything proposed so far is committed. No session is needed,
+/// because the leader responds to the requesting learner, in order.
 ///
-/// But no transaction may have its session and cxid: a Java follower would take that for its observer's sync, and apply it twice
-/// (`CommitProcessor.run`). Without a session containers are deleted, by Java's leaders with the cxid 0 and by ours with negative ones.
+/// The session and cxid must differ from those of every transaction. Otherwise a Java follower would mistake the transaction for
+/// its observer's sync, and apply it twice (`CommitProcessor.run`). Container deletions also use session 0, with cxid 0 on Java
+/// leaders and negative cxids on Quorate leaders.
 pub(crate) fn sync() -> Bytes {
     let mut writer = Writer::with_capacity(64);
     writer.int(number::REQUEST);

@@ -1,6 +1,6 @@
-//! Session ids and passwords: both are computed, so that a session can move between Java's servers and ours.
+//! Session ids and passwords. Both are computed as in Java, so that a session can move between Java and Quorate servers.
 
-/// What Java mixes into a session's id before it seeds its generator (`ZooKeeperServer.superSecret`).
+/// XORed with the session id to seed the password generator (`ZooKeeperServer.superSecret`).
 const SECRET: i64 = 0xB341_5C00;
 
 /// A session's password: the first bytes of `java.util.Random`, seeded with its id (`ZooKeeperServer.generatePasswd`). It can be computed
@@ -12,17 +12,17 @@ pub fn password(session: i64) -> [u8; 16] {
     let mut password = [0; 16];
     for four in password.chunks_exact_mut(4) {
         state = (state.wrapping_mul(MULTIPLIER) + 0xB) & MASK;
-        // `Random.next(32)` is the upper part; `nextBytes` gives it out from its lowest byte on.
+        // `Random.next(32)` returns the high bits, and `nextBytes` emits them in little-endian order.
         four.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
     }
     password
 }
 
-/// The id of the first session of a server that starts now: its `myid` above, time below (`SessionTrackerImpl.initializeNextSessionId`).
-/// The following ones count on from there.
+/// Returns a server's first session id: `myid` in the top byte, followed by the start time
+/// (`SessionTrackerImpl.initializeNextSessionId`). Later ids increment from there.
 pub fn first_id(server: u64, millis: u64) -> i64 {
     let id = (server << 56 | (millis << 24) >> 8) as i64;
-    // The id that marks containers is nobody's.
+    // Skip the id that is reserved as the container marker.
     if id == i64::MIN { id + 1 } else { id }
 }
 
@@ -51,7 +51,7 @@ mod tests {
     #[test]
     fn ids_begin_with_the_server() {
         assert_eq!(first_id(3, 0x1_2345_6789), 0x0301_2345_6789_0000);
-        assert_eq!(first_id(1, 0xff00_0000_0000), 0x0100_0000_0000_0000, "the oldest bits of the time are lost");
+        assert_eq!(first_id(1, 0xff00_0000_0000), 0x0100_0000_0000_0000, "the high bits of the time are discarded");
         assert_eq!(first_id(128, 0), i64::MIN + 1);
     }
 }

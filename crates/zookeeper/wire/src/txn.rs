@@ -1,8 +1,8 @@
-//! Transactions, as they stand in the log and travel in PROPOSAL and INFORM.
+//! The transaction format, used in the log and in PROPOSAL and INFORM.
 //!
 //! ```text
 //! │ session: long │ cxid: int │ zxid: long │ time: long │ type: int │ record │ digest version: int, digest: long │
-//! └─────────────────────────── header, 32 bytes ───────────────────┘        └──────── if the leader says so ────┘
+//! └─────────────────────────── header, 32 bytes ────────────────────┘        └──────────── optional ─────────────┘
 //! ```
 
 mod record;
@@ -13,17 +13,16 @@ use bytes::{Bytes, BytesMut};
 use consensus::Position;
 use znodes::{Header, TreeDigest, Txn, TxnOpCode};
 
-/// Bytes of the header.
 const HEADER: usize = 32;
 
-/// Bytes of the digest.
 const DIGEST: usize = 12;
 
-/// What a payload says. Its data shares memory with the payload: the tree copies what it keeps.
+/// Decodes a transaction. Its data shares memory with `payload`; the tree copies the data that it retains.
 ///
-/// Whatever follows record and digest is of a later version, and ignored; the log keeps it, since it keeps payloads as they are.
+/// Bytes after the record and digest come from a newer version and are ignored. The log preserves them, because it stores
+/// payloads verbatim.
 pub fn decode(payload: &Bytes) -> Result<Txn, Malformed> {
-    // The payload was bounded when it came in; within it nothing can be longer.
+    // The payload's size was checked on receipt, so no tighter limit is needed.
     let mut reader = Reader::new(payload, payload.len());
     let header = header(&mut reader)?;
     let change = record::read(header.kind, &mut reader)?;
@@ -35,22 +34,22 @@ pub fn decode(payload: &Bytes) -> Result<Txn, Malformed> {
     Ok(Txn { header, change, digest })
 }
 
-/// A transaction's payload.
+/// Encodes a transaction.
 pub fn encode(txn: &Txn) -> Bytes {
     let mut out = BytesMut::with_capacity(256);
     append(txn, &mut out);
     out.freeze()
 }
 
-/// The same, appended to `out`.
+/// Like [`encode`], but appends to `out`.
 pub fn append(txn: &Txn, out: &mut BytesMut) {
     Writer::append(out, |writer| write(txn, true, writer));
 }
 
-/// The payload of a session's end without its record: its ephemeral nodes are not named. So do servers before 3.6, and all that have
-/// `closeSessionTxn.enabled=false`, which would take the record for the digest.
+/// Encodes closeSession without its list of ephemeral nodes. Servers before 3.6 use this format, as do those with
+/// `closeSessionTxn.enabled=false`, which would misread the record as the digest.
 pub fn encode_bare_end(txn: &Txn) -> Bytes {
-    assert_eq!(txn.header.kind, TxnOpCode::CLOSE_SESSION, "any other transaction needs its record");
+    assert_eq!(txn.header.kind, TxnOpCode::CLOSE_SESSION, "only closeSession can omit its record");
     let mut writer = Writer::new();
     write(txn, false, &mut writer);
     writer.finish()
@@ -71,19 +70,19 @@ fn write(txn: &Txn, with_record: bool, writer: &mut Writer) {
     }
 }
 
-/// Where a payload's transaction stands, without reading the rest.
+/// Reads the position from the header, without decoding the rest.
 pub fn position_of(payload: &[u8]) -> Option<Position> {
     let zxid = payload.get(..HEADER)?.get(12..)?.first_chunk::<8>()?;
     Some(Position::from_zxid(u64::from_be_bytes(*zxid)))
 }
 
-/// Whether a payload's transaction changes the list of servers, without reading the rest.
+/// Whether the transaction is a reconfig. Reads only the header.
 pub fn is_reconfig(payload: &[u8]) -> bool {
     let kind = payload.get(..HEADER).and_then(|header| header.last_chunk::<4>());
     kind.is_some_and(|kind| i32::from_be_bytes(*kind) == TxnOpCode::RECONFIG.0)
 }
 
-/// The session and cxid of a payload's transaction, without reading the rest.
+/// Reads the session and cxid from the header, without decoding the rest.
 pub fn origin_of(payload: &[u8]) -> Option<(i64, i32)> {
     let header = payload.get(..HEADER)?;
     let session = i64::from_be_bytes(*header.first_chunk()?);

@@ -1,8 +1,8 @@
-//! Four-letter words: instead of a frame a connection may begin with one, and is answered with text.
+//! Four-letter words: commands that a client sends instead of its first frame, to get a text response.
 
 /// A known four-letter word (Java: `FourLetterCommands`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[expect(missing_docs, reason = "the names are ZooKeeper's own")]
+#[expect(missing_docs, reason = "names mirror ZooKeeper's")]
 pub enum FourLetterWord {
     Conf,
     Cons,
@@ -10,13 +10,13 @@ pub enum FourLetterWord {
     Dirs,
     Dump,
     Envi,
-    /// gtmk: the mask of what is traced.
+    /// gtmk: gets the trace mask.
     GetTraceMask,
     Hash,
     Isro,
     Mntr,
     Ruok,
-    /// stmk: eight bytes follow, the new mask.
+    /// stmk: sets the trace mask to the 8 bytes that follow.
     SetTraceMask,
     Srst,
     Srvr,
@@ -29,7 +29,7 @@ pub enum FourLetterWord {
 }
 
 impl FourLetterWord {
-    /// Every word, in the order of their names.
+    /// All words, sorted by name.
     pub const ALL: [FourLetterWord; 19] = [
         FourLetterWord::Conf,
         FourLetterWord::Cons,
@@ -52,18 +52,17 @@ impl FourLetterWord {
         FourLetterWord::TelnetClose,
     ];
 
-    /// The word that a connection begins with; `None` if it is not one, but the length of a frame (no word is a length that a frame
-    /// may have).
+    /// Parses the first four bytes of a connection. `None` means that they are a frame length; no word is a valid length.
     pub fn from_bytes(first: [u8; 4]) -> Option<FourLetterWord> {
         FourLetterWord::ALL.into_iter().find(|word| word.bytes() == first)
     }
 
-    /// The word with this name, as whitelists spell it.
+    /// Looks up a word by the name used in whitelists.
     pub fn from_name(name: &str) -> Option<FourLetterWord> {
         FourLetterWord::ALL.into_iter().find(|word| word.name() == name)
     }
 
-    /// Its name.
+    /// The command name.
     pub fn name(self) -> &'static str {
         match self {
             FourLetterWord::Conf => "conf",
@@ -88,11 +87,11 @@ impl FourLetterWord {
         }
     }
 
-    /// Its bytes on the wire.
+    /// The wire encoding.
     pub fn bytes(self) -> [u8; 4] {
         match self {
             FourLetterWord::TelnetClose => [0xff, 0xf4, 0xff, 0xfd],
-            word => *word.name().as_bytes().first_chunk().expect("four letters"),
+            word => *word.name().as_bytes().first_chunk().expect("name has four letters"),
         }
     }
 }

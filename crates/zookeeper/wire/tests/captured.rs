@@ -1,4 +1,4 @@
-//! Every byte that Java servers and a client of theirs were heard to say is understood, and would have been said the same way here.
+//! Checks that traffic captured from Java servers and their client decodes, and re-encodes to the same bytes.
 
 use bytes::BytesMut;
 use std::collections::BTreeMap;
@@ -11,23 +11,23 @@ use zookeeper_wire::jute::DEFAULT_LIMIT;
 use zookeeper_wire::quorum::{self, PacketExtras, ReceivedPacket, SenderInfo, snapshot};
 use zookeeper_wire::{opcode, request, session, txn};
 
-/// The packets of one side of a quorum connection, each with its bytes; snapshots are passed over.
+/// Decodes one direction of a quorum connection into packets and their bytes, skipping snapshots.
 fn packets(said: &'static [u8]) -> Vec<(&'static [u8], ReceivedPacket)> {
     let mut buffer = BytesMut::from(said);
     let mut packets = Vec::new();
     let place = |buffer: &BytesMut| said.len() - buffer.len();
     loop {
         let begin = place(&buffer);
-        let Some(received) = quorum::decode(&mut buffer, DEFAULT_LIMIT).expect("Java said it") else { break };
+        let Some(received) = quorum::decode(&mut buffer, DEFAULT_LIMIT).expect("captured packet is valid") else { break };
         let bytes = &said[begin..place(&buffer)];
         if matches!(received.packet, Packet::Snapshot { .. }) {
-            let scanned = snapshot::SnapshotEndFinder::new(DEFAULT_LIMIT).scan(&buffer).expect("Java said it");
-            assert!(scanned.done, "the snapshot has an end");
+            let scanned = snapshot::SnapshotEndFinder::new(DEFAULT_LIMIT).scan(&buffer).expect("captured snapshot is valid");
+            assert!(scanned.done, "snapshot is incomplete");
             let _ = buffer.split_to(scanned.used);
         }
         packets.push((bytes, received));
     }
-    assert!(buffer.is_empty(), "nothing is left");
+    assert!(buffer.is_empty(), "capture has trailing bytes");
     packets
 }
 
@@ -39,11 +39,11 @@ fn said_the_same_way(packets: &[(&[u8], ReceivedPacket)]) {
     let speaker = SenderInfo { sid: 1, configuration: configuration.unwrap_or_default() };
     for (bytes, received) in packets {
         match &received.packet {
-            // A leader's ping has no data; ours has data of no length, which Java takes from either side.
+            // A Java leader's ping has null data. Ours has empty data, which Java accepts in both directions.
             Packet::Ping { touched, .. } if touched.is_empty() => {}
-            // The leader answers whoever asked, so we name no session.
+            // Our sync carries no session, because the leader responds to the requesting learner.
             Packet::SyncRequest => {}
-            // The text of the configuration is taken from here, so it would be the same whatever it said.
+            // The configuration text is copied from the capture, so its formatting is not tested here.
             packet => assert_eq!(speaker.encode(packet), bytes, "{packet:?}"),
         }
     }
@@ -74,10 +74,10 @@ fn a_learner_that_is_new() {
     }
     let touched =
         learner.iter().any(|(_, received)| matches!(&received.packet, Packet::Ping { touched, .. } if !touched.is_empty()));
-    assert!(touched, "the learner told of its client's session");
+    assert!(touched, "the learner reported its client's session");
 }
 
-/// What the leader sent to a learner without data.
+/// The sync packet that the leader sent to a learner without data.
 const FIRST_SYNC: &str = "Diff";
 
 #[test]
@@ -88,7 +88,7 @@ fn a_learner_that_comes_back() {
     let learner = packets(include_bytes!("captured/quorum-2-learner.bin"));
     said_the_same_way(&learner);
     for packets in [leader, learner] {
-        assert!(names(&packets).contains(&"Revalidate".to_owned()), "a session was asked for and the answer came");
+        assert!(names(&packets).contains(&"Revalidate".to_owned()), "both directions contain REVALIDATE");
     }
 }
 
@@ -98,9 +98,9 @@ fn every_transaction() {
     let mut kinds = BTreeMap::<i32, usize>::new();
     for (_, received) in leader {
         let Packet::Proposal { entry } = received.packet else { continue };
-        let txn = txn::decode(&entry.data).expect("Java said it");
+        let txn = txn::decode(&entry.data).expect("captured transaction is valid");
         assert_eq!(txn::encode(&txn), entry.data, "{txn:?}");
-        // What failed changes nothing, and has no digest.
+        // An error transaction changes nothing and has no digest.
         assert_eq!(txn.digest.is_some(), txn.header.kind != TxnOpCode::ERROR, "{txn:?}");
         if let Change::Multi(parts) = &txn.change {
             assert!(parts.len() >= 3, "{txn:?}");
@@ -118,22 +118,22 @@ fn every_forwarded_write() {
     let mut writes = 0;
     for (bytes, received) in learner {
         let Packet::Request(packet) = received.packet else { continue };
-        let request = request::decode(&packet, DEFAULT_LIMIT).expect("Java said it");
+        let request = request::decode(&packet, DEFAULT_LIMIT).expect("captured request is valid");
         assert!(!matches!(request.op, WriteOp::Refused { .. }), "{request:?}");
-        // A session begins without anybody's id, where Java says null and we say nobody.
+        // createSession has no identities. Java encodes that as null, and we as an empty list.
         if !matches!(request.op, WriteOp::CreateSession { .. }) {
             assert_eq!(request::encode(&request), bytes, "{request:?}");
         }
         writes += 1;
     }
-    assert!(writes >= 10, "only {writes}");
+    assert!(writes >= 10, "only {writes} writes captured");
 }
 
 #[test]
 fn an_election() {
     let mut larger = BytesMut::from(&include_bytes!("captured/election-larger.bin")[..]);
     let before = larger.clone();
-    let greeting = InitialMessage::decode(&mut larger).unwrap().expect("a whole greeting");
+    let greeting = InitialMessage::decode(&mut larger).unwrap().expect("initial message is complete");
     assert_eq!(greeting.sid, 2);
     assert_eq!(greeting.encode(), before[..before.len() - larger.len()]);
     let smaller = BytesMut::from(&include_bytes!("captured/election-smaller.bin")[..]);
@@ -162,7 +162,7 @@ fn a_clients_session() {
     assert_eq!(ConnectRequest::decode(&first).unwrap().session, 0);
     let first = client::frame(&mut heard, client::FRAME_LIMIT).unwrap().unwrap();
     let response = ConnectResponse::decode(&first).unwrap();
-    assert_eq!(response.password, session::password(response.session), "the password is computed");
+    assert_eq!(response.password, session::password(response.session), "the password is derived from the session id");
     let mut again = BytesMut::new();
     response.encode(&mut again);
     assert_eq!(again[4..], first);

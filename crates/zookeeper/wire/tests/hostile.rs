@@ -1,4 +1,4 @@
-//! Bytes that nobody sane sends: refused or waited for, never a panic.
+//! Checks that malformed input is rejected or treated as incomplete, and never causes a panic.
 
 use bytes::{Bytes, BytesMut};
 use proptest::collection::vec;
@@ -11,7 +11,7 @@ use zookeeper_wire::{opcode, request, txn};
 
 const LIMIT: usize = 1 << 16;
 
-/// Small numbers are likely, so that lengths and counts often fit.
+/// Biased toward small values, so that lengths and counts are often valid.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
     let byte = prop_oneof![4 => Just(0u8), 2 => 0..24u8, 1 => Just(0xffu8), 1 => any::<u8>()];
     vec(byte, 0..200)
@@ -73,7 +73,7 @@ proptest! {
         packet.extend_from_slice(&(data.len() as u32).to_be_bytes());
         packet.extend_from_slice(&data);
         packet.extend_from_slice(&[0; 4]);
-        prop_assert!(request::decode(&Bytes::from(packet), LIMIT).is_ok(), "whoever asked is answered");
+        prop_assert!(request::decode(&Bytes::from(packet), LIMIT).is_ok(), "a forwarded write must decode so that its client gets a reply");
     }
 
     #[test]
@@ -98,11 +98,11 @@ proptest! {
 
 #[test]
 fn forged_lengths_are_refused_at_once() {
-    // A packet that announces two gigabytes of data, and one that announces as many ids.
+    // Packets that declare 2 GiB of data, or about 2^31 identities.
     let announced = |head: &[u8]| quorum::decode(&mut BytesMut::from(head), LIMIT);
     assert!(announced(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\x7f\xff\xff\xff").is_err());
     assert!(announced(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\xff\xff\xff\xff\x7f\xff\xff\xff").is_err());
-    // A leader's transactions may be longer, but not that long, and nothing else may.
+    // Only transactions from the leader get a higher limit, and it is still enforced.
     let led = |head: &[u8]| quorum::decode_from_leader(&mut BytesMut::from(head), LIMIT);
     assert_eq!(led(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\x04\0\0\0"), Ok(None));
     assert!(led(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\x04\0\0\x01").is_err());

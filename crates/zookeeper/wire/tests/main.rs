@@ -1,4 +1,4 @@
-//! ZooKeeper's bytes from outside, and as Java servers and kazoo were heard to say them.
+//! Integration tests of the wire formats, including traffic captured from Java servers and kazoo.
 
 mod captured;
 mod hostile;

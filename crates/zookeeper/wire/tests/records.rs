@@ -1,4 +1,4 @@
-//! Records as Java's own classes write them: understood, and written the same way here.
+//! Checks that records serialized by the Java classes decode correctly, and re-encode to the same bytes.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, Position};
@@ -17,7 +17,7 @@ fn java(name: &str) -> Bytes {
     let records: BTreeMap<&str, &str> =
         include_str!("captured/records-3.9.3.txt").lines().filter_map(|line| line.split_once(' ')).collect();
     let hex = records[name];
-    let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal digits");
+    let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).expect("valid hex");
     (0..hex.len()).step_by(2).map(byte).collect()
 }
 
@@ -49,7 +49,7 @@ fn create(mode: CreateMode, op: i32, data: Option<&'static str>) -> WriteOp {
     WriteOp::Create { path: "/a".into(), data: data.map(Bytes::from), acl: open(), mode, op }
 }
 
-/// The frame behind its length.
+/// Adds a length prefix.
 fn framed(record: &Bytes) -> Bytes {
     let mut frame = BytesMut::from(&(record.len() as u32).to_be_bytes()[..]);
     frame.extend_from_slice(record);
@@ -73,7 +73,7 @@ fn a_connect_request() {
     let mut out = BytesMut::new();
     request.encode(&mut out);
     assert_eq!(out, framed(&record));
-    // A client of before 3.4 ends before the last byte.
+    // Clients before 3.4 omit the last byte.
     let old = ConnectRequest::decode(&record.slice(..record.len() - 1)).unwrap();
     assert_eq!(old, ConnectRequest { read_only: None, ..request });
 }
@@ -209,12 +209,12 @@ fn transactions_of_older_versions_are_understood() {
     understood("txn_close_session_old", &transaction(TxnOpCode::CLOSE_SESSION, close.clone(), None));
     let end = transaction(TxnOpCode::CLOSE_SESSION, close, Some(77));
     understood("txn_close_session_old_digest", &end);
-    assert_eq!(txn::encode_bare_end(&end), java("txn_close_session_old_digest"), "and written, where all servers want it so");
+    assert_eq!(txn::encode_bare_end(&end), java("txn_close_session_old_digest"), "the legacy encoding matches Java's");
 }
 
 fn packet(name: &str) -> ReceivedPacket {
     let mut buffer = BytesMut::from(&java(name)[..]);
-    let received = decode(&mut buffer, DEFAULT_LIMIT).unwrap().expect("a whole packet");
+    let received = decode(&mut buffer, DEFAULT_LIMIT).unwrap().expect("packet is complete");
     assert!(buffer.is_empty(), "{name}");
     received
 }
@@ -237,7 +237,7 @@ fn packets() {
     let data = txn::encode(&create2());
     let entry = Entry { position: Position::new(5, 9), kind: EntryKind::Command, data };
     said_the_same_way("packet_proposal", Packet::Proposal { entry });
-    // Without data, as a leader's ping is; ours has data of no length, which Java takes from either side.
+    // A Java leader's ping has null data. Ours has empty data, which Java accepts in both directions.
     assert_eq!(packet("packet_ping").packet, Packet::Ping { last: Position::new(2, 7), touched: Vec::new() });
 }
 

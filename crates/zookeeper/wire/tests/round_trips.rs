@@ -1,4 +1,4 @@
-//! Whatever can be said comes back from its bytes, and says the same bytes again.
+//! Property tests for encode/decode round trips.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, Position, SessionNote};
@@ -176,7 +176,7 @@ proptest! {
         prop_assert_eq!(txn::encode(&again), payload.clone());
         prop_assert_eq!(txn::position_of(&payload), Some(txn.header.position));
         let record = payload.len() - 32 - if txn.digest.is_some() { 12 } else { 0 };
-        prop_assert!(txn.change.weight() >= record, "{} for {record}", txn.change.weight());
+        prop_assert!(txn.change.weight() >= record, "estimated {} bytes for a record of {record}", txn.change.weight());
         prop_assert_eq!(again, txn);
     }
 
@@ -216,7 +216,7 @@ proptest! {
     fn packets_in_a_row(packets in vec(packet(), 0..5), cut in any::<prop::sample::Index>()) {
         let speaker = SenderInfo { sid: 3, configuration: Bytes::from_static(b"version=0") };
         let stream: Vec<u8> = packets.iter().flat_map(|packet| speaker.encode(packet)).collect();
-        // In two pieces, as a socket might give them.
+        // Deliver the stream in two chunks, as a socket might.
         let cut = cut.index(stream.len() + 1);
         let (mut buffer, mut heard) = (BytesMut::new(), Vec::new());
         for piece in [&stream[..cut], &stream[cut..]] {
@@ -238,7 +238,7 @@ proptest! {
         let heard = election::notification(&frame).unwrap();
         prop_assert_eq!(heard.notification, notification);
         prop_assert_eq!(heard.configuration, Some(Bytes::from(configuration)));
-        // The forms of older versions are its beginning.
+        // The older formats are prefixes of the current one.
         let old = election::notification(&frame.slice(..40)).unwrap();
         prop_assert_eq!((old.notification, old.version), (notification, 0));
         let older = election::notification(&frame.slice(..28)).unwrap();
@@ -263,7 +263,6 @@ fn a_greeting_of_before_3_5_is_an_id() {
     assert_eq!(buffer[..], [1]);
 }
 
-/// A refusal that is forwarded keeps its reason.
 #[test]
 fn refusals_keep_their_reason() {
     use znodes::ErrorCode;
@@ -278,7 +277,7 @@ fn refusals_keep_their_reason() {
     }
 }
 
-/// To what it cannot read Java's leader gives no zxid of its own, and then it commits nothing more.
+/// A Java leader assigns no zxid to a request that it cannot parse, and then stops committing.
 #[test]
 fn what_lacks_a_name_reaches_a_leader_as_a_whole_record() {
     const NULL: &[u8] = b"\xff\xff\xff\xff";
@@ -290,14 +289,14 @@ fn what_lacks_a_name_reaches_a_leader_as_a_whole_record() {
     ] {
         let frame = Bytes::from([&[0, 0, 0, 1], &op.to_be_bytes()[..], record].concat());
         let RequestBody::Write(refused) = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap().request else {
-            panic!("operation {op} is answered without the log")
+            panic!("operation {op} was rejected without going through the log")
         };
         assert_eq!(refused, WriteOp::Refused { op, error: znodes::ErrorCode::MarshallingError });
         let refused = ClientWriteRequest { session: 1, cxid: 2, ids: Vec::new(), op: refused };
         let whole = ClientWriteRequest { op: WriteOp::Delete { path: String::new(), version: -1 }, ..refused.clone() };
         assert!(
             request::encode(&refused).len() >= request::encode(&whole).len(),
-            "operation {op}: an error alone takes four bytes"
+            "operation {op}: expected a complete record, not a 4-byte error code"
         );
     }
 }
@@ -319,9 +318,9 @@ fn what_clients_may_not_ask_for_is_refused() {
         assert_eq!(refused(op, b"\0\0\0\x02/a\0\0\0\0"), ErrorCode::Unimplemented, "operation {op}");
     }
     assert_eq!(refused(opcode::GET_DATA, b"\0\0\0\x02/"), ErrorCode::MarshallingError);
-    assert_eq!(refused(opcode::GET_DATA, b"\xff\xff\xff\xff\0"), ErrorCode::MarshallingError, "null is no path");
+    assert_eq!(refused(opcode::GET_DATA, b"\xff\xff\xff\xff\0"), ErrorCode::MarshallingError, "null path");
     assert_eq!(refused(opcode::DELETE, b"\0\0\0\x02/a"), ErrorCode::MarshallingError);
     assert_eq!(refused(opcode::ADD_WATCH, b"\0\0\0\x02/a\0\0\0\x07"), ErrorCode::MarshallingError);
     let create = b"\0\0\0\x02/a\xff\xff\xff\xff\0\0\0\0\0\0\0\x07";
-    assert_eq!(refused(opcode::CREATE, create), ErrorCode::BadArguments, "no such mode");
+    assert_eq!(refused(opcode::CREATE, create), ErrorCode::BadArguments, "invalid create mode");
 }

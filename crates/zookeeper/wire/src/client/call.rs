@@ -11,61 +11,61 @@ use znodes::{AddMode, ErrorCode, QueryOp, Reconfig, SetWatches, WatcherType, Wri
 /// A request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RequestWithHeader {
-    /// The client's number for it, which the reply repeats.
+    /// Client-assigned request id, echoed in the reply.
     pub xid: i32,
-    /// The number of the operation, which decides how it is answered.
+    /// The opcode, which determines the format of the reply.
     pub op: i32,
-    /// What is asked for.
+    /// The request body.
     pub request: RequestBody,
 }
 
 /// The content of a client's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RequestBody {
-    /// A write, closeSession among them. One that is [`WriteOp::Refused`] is answered through the log.
+    /// A write, including closeSession. Even a [`WriteOp::Rejected`] goes through the log.
     Write(WriteOp),
     /// A read.
     Read {
-        /// What it wants to know.
+        /// The read operation.
         op: QueryOp,
-        /// Whether it wants to hear of a change.
+        /// Whether to set a watch.
         watch: bool,
     },
-    /// I live.
+    /// A session heartbeat.
     Ping,
-    /// The client authenticates.
+    /// An auth packet.
     Auth {
-        /// In which scheme.
+        /// The authentication scheme.
         scheme: String,
-        /// What proves it, if anything has to.
+        /// The credentials, if the scheme needs any.
         auth: Option<Bytes>,
     },
-    /// A step of SASL.
+    /// A SASL step.
     Sasl {
         /// The client's token.
         token: Bytes,
     },
-    /// setWatches, setWatches2: what was watched before the connection was lost.
+    /// setWatches, setWatches2: restores watches after a reconnect.
     SetWatches(SetWatches),
     /// addWatch.
     AddWatch {
-        /// Where.
+        /// The path to watch.
         path: String,
-        /// How.
+        /// The watch mode.
         mode: AddMode,
     },
     /// removeWatches.
     RemoveWatches {
-        /// Where.
+        /// The watched path.
         path: String,
-        /// Which.
+        /// The type of watch to remove.
         which: WatcherType,
     },
-    /// checkWatches: is there one?
+    /// checkWatches: tests whether a watch exists.
     CheckWatches {
-        /// Where.
+        /// The watched path.
         path: String,
-        /// Which.
+        /// The type of watch to look for.
         which: WatcherType,
     },
     /// reconfig.
@@ -75,18 +75,18 @@ pub enum RequestBody {
 }
 
 impl RequestWithHeader {
-    /// A write.
+    /// Creates a write request.
     pub fn write(xid: i32, op: WriteOp) -> RequestWithHeader {
         RequestWithHeader { xid, op: number_of(&op), request: RequestBody::Write(op) }
     }
 
-    /// A read. Children are asked for with their node's Stat (getChildren2).
+    /// Creates a read request. Child listings use getChildren2, which also returns the Stat.
     pub fn read(xid: i32, op: QueryOp, watch: bool) -> RequestWithHeader {
         RequestWithHeader { xid, op: number_of_query(&op, true), request: RequestBody::Read { op, watch } }
     }
 
-    /// What a frame says. After an error the connection is to be closed; requests that can be answered are [`RequestBody::Refused`] or
-    /// [`WriteOp::Refused`] instead. `limit` is [`crate::jute::length_limit`].
+    /// Decodes a frame. On error, the caller must close the connection. Invalid requests that get an error reply decode to
+    /// [`RequestBody::Rejected`] or [`WriteOp::Rejected`] instead. `limit` is [`crate::jute::length_limit`].
     pub fn decode(frame: &Bytes, limit: usize) -> Result<RequestWithHeader, Malformed> {
         let mut reader = Reader::new(frame, limit);
         let (xid, op) = (reader.int()?, reader.int()?);
@@ -95,14 +95,14 @@ impl RequestWithHeader {
             opcode::AUTH => auth(&mut reader)?,
             opcode::SASL => match reader.buffer()? {
                 Some(token) => RequestBody::Sasl { token },
-                None => return reader.refuse("a token before this, not null"),
+                None => return reader.refuse("a non-null token before this offset"),
             },
             _ => answerable(op, reader, limit),
         };
         Ok(RequestWithHeader { xid, op, request })
     }
 
-    /// Appends it as a frame.
+    /// Appends the request as a frame.
     pub fn encode(&self, out: &mut BytesMut) {
         Writer::append(out, |writer| {
             writer.framed(|writer| {
@@ -143,7 +143,7 @@ fn auth(reader: &mut Reader<'_>) -> Result<RequestBody, Malformed> {
     Ok(RequestBody::Auth { scheme: reader.string()?.unwrap_or_default(), auth: reader.buffer()? })
 }
 
-/// A request that is answered, whatever its record says.
+/// Decodes a request that gets a reply even if its record is malformed.
 fn answerable(op: i32, mut reader: Reader<'_>, limit: usize) -> RequestBody {
     let read = match op {
         opcode::SET_WATCHES | opcode::SET_WATCHES2 => watched(op, &mut reader).map(RequestBody::SetWatches),
@@ -151,12 +151,13 @@ fn answerable(op: i32, mut reader: Reader<'_>, limit: usize) -> RequestBody {
         opcode::REMOVE_WATCHES => of_kind(&mut reader).map(|(path, which)| RequestBody::RemoveWatches { path, which }),
         opcode::CHECK_WATCHES => of_kind(&mut reader).map(|(path, which)| RequestBody::CheckWatches { path, which }),
         opcode::RECONFIG => read_reconfig(&mut reader).map(RequestBody::Reconfig),
-        // A session begins with ConnectRequest, and only the leader deletes containers: Java looks at neither's permission.
+        // Sessions are created by ConnectRequest, and only the leader deletes containers. Java checks permissions for neither
+        // operation.
         opcode::CREATE_SESSION | opcode::DELETE_CONTAINER => Ok(RequestBody::Refused(ErrorCode::Unimplemented)),
         _ => match read_query(op, &mut reader) {
             Some(query) => query.map(|(op, watch)| RequestBody::Read { op, watch }),
             None => match try_write(op, &reader.rest(), limit) {
-                // A multi has its zxid before it is read (Java: PrepRequestProcessor).
+                // A multi is assigned its zxid before it is parsed (Java: `PrepRequestProcessor`).
                 Some(Err(_)) if op == opcode::MULTI => {
                     Ok(RequestBody::Write(WriteOp::Refused { op, error: ErrorCode::MarshallingError }))
                 }
@@ -166,7 +167,7 @@ fn answerable(op: i32, mut reader: Reader<'_>, limit: usize) -> RequestBody {
             },
         },
     };
-    // Java: FinalRequestProcessor, which answers so whatever goes wrong.
+    // Java: `FinalRequestProcessor` returns this error for any failure.
     read.unwrap_or(RequestBody::Refused(ErrorCode::MarshallingError))
 }
 
@@ -187,7 +188,7 @@ fn watched(op: i32, reader: &mut Reader<'_>) -> Result<SetWatches, Malformed> {
 }
 
 fn of_a_node(reader: &mut Reader<'_>) -> Result<String, Malformed> {
-    reader.text("a path that is watched")
+    reader.text("a watch path")
 }
 
 fn paths<'a>(
@@ -196,7 +197,7 @@ fn paths<'a>(
 ) -> Result<Vec<String>, Malformed> {
     match reader.vector(path)? {
         Some(paths) => Ok(paths),
-        None => reader.refuse("a list of paths before this, not null"),
+        None => reader.refuse("a non-null list of paths before this offset"),
     }
 }
 
@@ -215,7 +216,7 @@ fn add_watch(reader: &mut Reader<'_>) -> Result<RequestBody, Malformed> {
     let path = reader.text_or_null()?;
     match AddMode::from_number(reader.int()?) {
         Some(mode) => Ok(RequestBody::AddWatch { path, mode }),
-        None => reader.refuse("a mode of watching, 0 or 1, before this"),
+        None => reader.refuse("a watch mode (0 or 1) before this offset"),
     }
 }
 
@@ -240,6 +241,6 @@ fn of_kind(reader: &mut Reader<'_>) -> Result<(String, WatcherType), Malformed> 
     let path = reader.text_or_null()?;
     match WatcherType::from_number(reader.int()?) {
         Some(which) => Ok((path, which)),
-        None => reader.refuse("a kind of watch, 1 to 5, before this"),
+        None => reader.refuse("a watcher type (1 to 5) before this offset"),
     }
 }

@@ -7,15 +7,15 @@ use bytes::{Bytes, BytesMut};
 /// A client's first frame.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectRequest {
-    /// 0.
+    /// Always 0.
     pub protocol_version: i32,
     /// The last transaction that the client has seen: a server that is behind must not serve it.
     pub last_zxid_seen: i64,
-    /// The time-out that it wants, in milliseconds.
+    /// Requested session timeout in milliseconds.
     pub timeout: i32,
-    /// The session that it takes up again; 0: a new one.
+    /// The session to resume, or 0 to create one.
     pub session: i64,
-    /// That session's password.
+    /// The password of the session to resume.
     pub password: Bytes,
     /// Whether the client accepts a server without a leader. `None`: a client older than 3.4, which does not send this flag and must not
     /// get it in the response.
@@ -25,18 +25,18 @@ pub struct ConnectRequest {
 /// The server's first frame.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectResponse {
-    /// The time-out that the client gets, in milliseconds; 0: no session.
+    /// Negotiated timeout in milliseconds, or 0 if the session was rejected.
     pub timeout: i32,
-    /// The session; 0: none.
+    /// Session id, or 0 if the session was rejected.
     pub session: i64,
-    /// Its password.
+    /// The session password.
     pub password: [u8; 16],
-    /// Whether the server has no leader. `None`: not said, since the client would not understand it.
+    /// Whether the server is in read-only mode. `None` omits the field, for clients that do not support it.
     pub read_only: Option<bool>,
 }
 
 impl ConnectRequest {
-    /// What a first frame says. After an error the connection is to be closed.
+    /// Decodes a client's first frame. On error, the caller must close the connection.
     pub fn decode(frame: &Bytes) -> Result<ConnectRequest, Malformed> {
         let mut reader = Reader::new(frame, frame.len());
         Ok(ConnectRequest {
@@ -49,7 +49,7 @@ impl ConnectRequest {
         })
     }
 
-    /// Appends it as a frame.
+    /// Appends the request as a frame.
     pub fn encode(&self, out: &mut BytesMut) {
         frame(out, |writer| {
             writer.int(self.protocol_version);
@@ -65,22 +65,22 @@ impl ConnectRequest {
 }
 
 impl ConnectResponse {
-    /// The session is gone, or was never there: the connection is closed after this.
+    /// The response for an expired or unknown session. The server closes the connection after sending it.
     pub fn refusal(read_only: Option<bool>) -> ConnectResponse {
         ConnectResponse { timeout: 0, session: 0, password: [0; 16], read_only }
     }
 
-    /// What a server's first frame says.
+    /// Decodes a server's first frame.
     pub fn decode(frame: &Bytes) -> Result<ConnectResponse, Malformed> {
         let mut reader = Reader::new(frame, frame.len());
         let _protocol_version = reader.int()?;
         let (timeout, session) = (reader.int()?, reader.long()?);
         let password = reader.buffer()?.unwrap_or_default();
-        let Ok(password) = <[u8; 16]>::try_from(&password[..]) else { return reader.refuse("a password of 16 bytes") };
+        let Ok(password) = <[u8; 16]>::try_from(&password[..]) else { return reader.refuse("a 16-byte password") };
         Ok(ConnectResponse { timeout, session, password, read_only: reader.bool().ok() })
     }
 
-    /// Appends it as a frame.
+    /// Appends the response as a frame.
     pub fn encode(&self, out: &mut BytesMut) {
         frame(out, |writer| {
             writer.int(0);

@@ -1,4 +1,4 @@
-//! Decodes what a client receives: replies and events.
+//! Client-side decoding of replies and events.
 
 use super::xid;
 use crate::jute::Reader;
@@ -7,25 +7,25 @@ use crate::{Malformed, opcode};
 use bytes::Bytes;
 use znodes::{ClientInfo, MultiOpResult, OpResponse, Stat, WatchEventKind};
 
-/// A frame from the server, after its first.
+/// A frame from the server, after the handshake.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FrameFromServer {
-    /// A watch's.
+    /// A watch event.
     Event {
-        /// The transaction; −1 from servers before 3.9.
+        /// The zxid of the triggering transaction, or −1 from servers before 3.9.
         zxid: i64,
-        /// What happened.
+        /// The event type.
         event: WatchEventKind,
-        /// To which node.
+        /// The affected node.
         path: String,
     },
-    /// A request's.
+    /// The reply to a request.
     Reply {
-        /// The request.
+        /// The xid of the request.
         xid: i32,
         /// The last transaction that the server had applied.
         zxid: i64,
-        /// The reply, or an error's number.
+        /// The reply body or an error code.
         reply: Result<ReplyBody, i32>,
     },
 }
@@ -33,15 +33,15 @@ pub enum FrameFromServer {
 /// The content of a reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReplyBody {
-    /// That it was done: pings, setWatches, removeWatches, delete, closeSession, …
+    /// Success without a payload: ping, setWatches, removeWatches, …
     Done,
-    /// What was done or found. Where the server does not tell a Stat (create, getChildren), it is all zeros.
+    /// The result of an operation. The Stat is all zeros if the reply has none (create, getChildren).
     Answer(OpResponse),
-    /// The server's step of SASL.
+    /// The server's SASL token.
     Sasl(Option<Bytes>),
 }
 
-/// What a frame says. `operation` is asked for the number of the operation that a xid belongs to: the frame does not tell.
+/// Decodes a frame. Replies do not carry their opcode, so `opcode_of` must look it up by xid.
 pub fn decode(frame: &Bytes, operation: impl FnOnce(i32) -> Option<i32>) -> Result<FrameFromServer, Malformed> {
     let mut reader = Reader::new(frame, frame.len());
     let (xid, zxid, err) = (reader.int()?, reader.long()?, reader.int()?);
@@ -65,7 +65,7 @@ fn event(zxid: i64, reader: &mut Reader<'_>) -> Result<FrameFromServer, Malforme
         2 => WatchEventKind::Deleted,
         3 => WatchEventKind::DataChanged,
         4 => WatchEventKind::ChildrenChanged,
-        _ => return reader.refuse("a kind of event, 1 to 4, before this"),
+        _ => return reader.refuse("an event type (1 to 4) before this offset"),
     };
     let _state = reader.int()?;
     Ok(FrameFromServer::Event { zxid, event, path: reader.text("a path")? })
@@ -116,7 +116,7 @@ fn multi(reader: &mut Reader<'_>) -> Result<Vec<MultiOpResult>, Malformed> {
         results.push(match header.kind {
             opcode::ERROR => MultiOpResult::Failed { code: reader.int()? },
             opcode::CHECK => MultiOpResult::Done { kind: opcode::CHECK, answer: OpResponse::Deleted },
-            opcode::MULTI | opcode::MULTI_READ => return Err(Malformed::at(offset, "no multi within a multi")),
+            opcode::MULTI | opcode::MULTI_READ => return Err(Malformed::at(offset, "a result other than a nested multi")),
             kind => match answer(kind, reader)? {
                 Some(answer) => MultiOpResult::Done { kind, answer },
                 None => return Err(Malformed::number(offset, "the result of an operation", kind.into())),

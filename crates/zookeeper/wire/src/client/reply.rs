@@ -7,10 +7,10 @@ use crate::operation::MultiHeader;
 use bytes::BytesMut;
 use znodes::{MultiOpResult, OpResponse, Response, Stat, WatchEventKind};
 
-/// The state of a connection that events name: SyncConnected (Java: `KeeperState`).
+/// The connection state in events: SyncConnected (Java: `KeeperState`).
 const CONNECTED: i32 = 3;
 
-/// A reply that says no more than its header: pings, setWatches, removeWatches, errors. `err` is 0 or an error's number.
+/// Encodes a header-only reply, for ping, setWatches, removeWatches and errors. `err` is 0 or an error code.
 pub fn encode_header(xid: i32, zxid: i64, err: i32, out: &mut BytesMut) {
     reply(xid, zxid, err, out, |_| {});
 }
@@ -23,7 +23,7 @@ pub fn encode_answer(xid: i32, zxid: i64, op: i32, response: &Response, out: &mu
     }
 }
 
-/// The answer to getData, for data that stays where it is.
+/// Encodes a getData reply from borrowed data.
 pub fn encode_data(xid: i32, zxid: i64, data: Option<&[u8]>, stat: &Stat, out: &mut BytesMut) {
     reply(xid, zxid, 0, out, |writer| {
         writer.buffer(data);
@@ -31,7 +31,7 @@ pub fn encode_data(xid: i32, zxid: i64, data: Option<&[u8]>, stat: &Stat, out: &
     });
 }
 
-/// The answer to getChildren and getChildren2, for names that stand nowhere together: `stat` says how many there are.
+/// Encodes a getChildren or getChildren2 reply from an iterator. `stat` supplies the number of names.
 pub fn encode_children<'a>(xid: i32, zxid: i64, op: i32, names: impl Iterator<Item = &'a str>, stat: &Stat, out: &mut BytesMut) {
     reply(xid, zxid, 0, out, |writer| {
         writer.int(stat.num_children);
@@ -42,22 +42,22 @@ pub fn encode_children<'a>(xid: i32, zxid: i64, op: i32, names: impl Iterator<It
     });
 }
 
-/// The answer to addWatch, which alone repeats in its record that nothing went wrong.
+/// Encodes an addWatch reply, the only one whose record repeats the success code.
 pub fn encode_added_watch(xid: i32, zxid: i64, out: &mut BytesMut) {
     reply(xid, zxid, 0, out, |writer| writer.int(0));
 }
 
-/// The answer to a step of SASL. Its zxid is 0 (Java: `ZooKeeperServer.processSasl`).
+/// Encodes a SASL reply. Its zxid is 0 (Java: `ZooKeeperServer.processSasl`).
 pub fn encode_sasl(xid: i32, token: Option<&[u8]>, out: &mut BytesMut) {
     reply(xid, 0, 0, out, |writer| writer.buffer(token));
 }
 
-/// The answer to a step of SASL that has failed: an error, and in spite of it a record.
+/// Encodes a SASL failure. Unlike other error replies, it includes a record.
 pub fn encode_sasl_failure(xid: i32, err: i32, out: &mut BytesMut) {
     reply(xid, 0, err, out, |writer| writer.buffer(None));
 }
 
-/// A watch event. `zxid` is the transaction's (before 3.9: −1).
+/// Encodes a watch event. `zxid` is that of the triggering transaction (−1 before 3.9).
 pub fn encode_event(zxid: i64, event: WatchEventKind, path: &str, out: &mut BytesMut) {
     reply(xid::EVENT, zxid, 0, out, |writer| {
         writer.int(event.number());
@@ -112,12 +112,12 @@ fn record(op: i32, answer: &OpResponse, writer: &mut Writer) {
     }
 }
 
-/// Each result behind a header of its own (Java: `MultiResponse`).
+/// Writes each result with its own header (Java: `MultiResponse`).
 fn multi(results: &[MultiOpResult], writer: &mut Writer) {
     for result in results {
         match result {
             MultiOpResult::Done { kind, answer } => {
-                // Every create that returns a Stat is answered as create2, and deleteContainer as delete.
+                // Every create that returns a Stat is reported as create2, and deleteContainer as delete.
                 let kind = match *kind {
                     opcode::CREATE_CONTAINER | opcode::CREATE_TTL => opcode::CREATE2,
                     opcode::DELETE_CONTAINER => opcode::DELETE,

@@ -13,13 +13,13 @@ pub struct HostPort {
 }
 
 impl HostPort {
-    /// What `host:port` or `[address]:port` means.
+    /// Parses `host:port` or `[address]:port`.
     pub fn parse(text: &str) -> Option<HostPort> {
         let (host, rest) = host_and_rest(text)?;
         Some(HostPort { host: host.to_owned(), port: rest?.parse().ok()? })
     }
 
-    /// Whether it stands for every address of its machine, so that nobody can connect to it from elsewhere.
+    /// Whether this is a wildcard address, which other machines cannot connect to.
     pub fn is_wildcard(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
@@ -31,7 +31,7 @@ impl HostPort {
     }
 }
 
-/// As texts name it: IPv6 addresses in brackets (Java: `QuorumServer.delimitedHostString`).
+/// Encloses IPv6 addresses in brackets (Java: `QuorumServer.delimitedHostString`).
 impl fmt::Display for HostPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.host.contains(':') {
@@ -41,7 +41,7 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// A host, without brackets, and what follows behind the next colon (Java: `ConfigUtils.getHostAndPort`).
+/// Splits `text` into the host, without brackets, and the remainder after the next colon (Java: `ConfigUtils.getHostAndPort`).
 pub(super) fn host_and_rest(text: &str) -> Option<(&str, Option<&str>)> {
     let (host, rest) = match text.strip_prefix('[') {
         Some(bracketed) => {

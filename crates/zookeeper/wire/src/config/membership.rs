@@ -1,4 +1,4 @@
-//! Converts between server lists and the protocol's memberships, whose text is the list (`reconfigEnabled`).
+//! Converts between an [`Ensemble`] and the protocol's [`Membership`], which carries the ensemble as text (`reconfigEnabled`).
 
 use super::{Ensemble, reconfigure};
 use crate::txn;
@@ -7,37 +7,39 @@ use consensus::{Entry, Position};
 use zab::{Membership, Zab};
 use znodes::{Change, EnsembleState};
 
-/// What the protocol is to know of a list.
+/// Converts an ensemble to a membership.
 pub fn membership(list: &Ensemble) -> Membership {
     let version = Position::from_zxid(list.version);
     Membership { version, configuration: list.configuration(), text: list.to_string().into() }
 }
 
-/// The list that a membership stands for. Its text may have an older version: the first leader only numbers it.
+/// Parses the ensemble of a membership. The version in the text may be stale, because the first leader assigns a version without
+/// rewriting the text.
 pub fn list_of(membership: &Membership) -> Result<Ensemble, String> {
     let mut list = parse(&membership.text)?;
     list.version = membership.version.zxid();
     Ok(list)
 }
 
-/// The server list in a transaction, if it is a reconfig. A server that cannot parse the list must not log the transaction.
+/// Returns the ensemble in a reconfig transaction, or `None` for other transactions. A server that cannot parse the ensemble must
+/// not log the transaction.
 pub fn list_in(data: &Bytes) -> Result<Option<Ensemble>, String> {
     if !txn::is_reconfig(data) {
         return Ok(None);
     }
     match txn::decode(data).map_err(|malformed| malformed.to_string())?.change {
         Change::SetData { data: Some(text), .. } => parse(&text).map(Some),
-        _ => Err("a reconfig without a list of servers".to_owned()),
+        _ => Err("reconfig transaction contains no membership".to_owned()),
     }
 }
 
-/// For [`zab::ReconfigSetup::read`].
+/// Reads the membership from a log entry, for [`zab::ReconfigSetup::read`].
 pub fn read_membership(entry: &Entry) -> Option<Membership> {
     let list = list_in(&entry.data).ok().flatten()?;
     Some(Membership { version: entry.position, ..membership(&Ensemble { version: entry.position.zxid(), ..list }) })
 }
 
-/// What a leader's tree is to know of the ensemble. `None`: this server does not lead, or its list cannot be changed.
+/// Returns the ensemble state for the leader's tree, or `None` if this server is not the leader or reconfig is disabled.
 pub fn servers(zab: &Zab, voters_min: usize) -> Option<EnsembleState> {
     zab.established()?;
     let mut memberships = zab.memberships();

@@ -1,13 +1,13 @@
-//! Computes a new list of servers from the current one (Java: `PrepRequestProcessor.pRequest2Txn`, case reconfig).
+//! Computes the membership that results from a reconfig (Java: `PrepRequestProcessor.pRequest2Txn`, case reconfig).
 //!
-//! What is wrong is answered with the error that Java gives: a number that is none, or a list that nobody could lead, is not caught where
-//! Java reads the request, and comes out as MARSHALLINGERROR.
+//! Errors match Java's. Java does not catch an invalid number or a membership without a possible leader while parsing the
+//! request, so these surface as MARSHALLINGERROR.
 
 use super::{Ensemble, HostPort, Server};
 use consensus::{NodeId, Position};
 use znodes::{EnsembleState, ErrorCode, Reconfig};
 
-/// The list that a client wants, as the text that `/zookeeper/config` is to have. For [`EnsembleState::change`].
+/// Returns the requested membership as the new data of `/zookeeper/config`. Implements [`EnsembleState::change`].
 pub fn reconfigure(servers: &EnsembleState, ask: &Reconfig, version: Position) -> Result<String, ErrorCode> {
     let present = std::str::from_utf8(&servers.list).ok().and_then(|list| list.parse::<Ensemble>().ok());
     let present = present.ok_or(ErrorCode::SystemError)?;
@@ -25,14 +25,14 @@ pub fn reconfigure(servers: &EnsembleState, ask: &Reconfig, version: Position) -
     if configuration.voters.len() < servers.voters_min {
         return Err(ErrorCode::BadArguments);
     }
-    // Otherwise the change could not be committed, and nothing after it (`Leader.isQuorumSynced`).
+    // Without a synced quorum, neither this change nor any later transaction could commit (`Leader.isQuorumSynced`).
     if !configuration.is_quorum(|id| servers.in_step.contains(&id)) {
         return Err(ErrorCode::NewConfigNoQuorum);
     }
     Ok(new.to_string())
 }
 
-/// Some servers go, then others come, or come back with another line.
+/// Removes the leaving servers, then adds or updates the joining ones.
 fn change(mut list: Ensemble, ask: &Reconfig) -> Result<Ensemble, ErrorCode> {
     if list.is_hierarchical() {
         return Err(ErrorCode::BadArguments);
@@ -55,7 +55,7 @@ fn change(mut list: Ensemble, ask: &Reconfig) -> Result<Ensemble, ErrorCode> {
     Ok(list)
 }
 
-/// What stands between commas (Java: `StringUtils.split`).
+/// Splits a comma-separated list (Java: `StringUtils.split`).
 fn words(list: &Option<String>) -> impl Iterator<Item = &str> {
     list.iter().flat_map(|list| list.split(',')).map(str::trim).filter(|word| !word.is_empty())
 }

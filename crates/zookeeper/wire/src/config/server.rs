@@ -1,4 +1,4 @@
-//! One server: the value of a line `server.N=…` (Java: `QuorumPeer.QuorumServer`).
+//! The value of a `server.N=…` line (Java: `QuorumPeer.QuorumServer`).
 //!
 //! ```text
 //! host:quorum port:election port[:participant|observer][|another address…][;[client host:]client port]
@@ -8,62 +8,62 @@ use super::HostPort;
 use super::address::host_and_rest;
 use std::fmt;
 
-/// A member, as its line describes it.
+/// A member's addresses and role.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Server {
-    /// Where it is reached, in the order of the hosts; more than one with `multiAddress.enabled`.
+    /// Peer addresses, sorted by host. More than one requires `multiAddress.enabled`.
     pub addresses: Vec<QuorumAndElectionAddress>,
-    /// It is never counted.
+    /// Whether the server is a non-voting observer.
     pub observer: bool,
-    /// Where its clients reach it, if the line says so.
+    /// The client address, if specified.
     pub client: Option<HostPort>,
 }
 
-/// Where a server's peers reach it.
+/// A server's peer address.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct QuorumAndElectionAddress {
     /// The host; an IPv6 address without its brackets.
     pub host: String,
-    /// The port at which it serves learners while it leads.
+    /// The port on which the leader accepts learners.
     pub quorum_port: u16,
-    /// The port of the election.
+    /// The leader election port.
     pub election_port: u16,
 }
 
 impl QuorumAndElectionAddress {
-    /// Where it serves learners while it leads.
+    /// The address on which the leader accepts learners.
     pub fn quorum(&self) -> HostPort {
         HostPort { host: self.host.clone(), port: self.quorum_port }
     }
 
-    /// Where it hears of elections.
+    /// The leader election address.
     pub fn election(&self) -> HostPort {
         HostPort { host: self.host.clone(), port: self.election_port }
     }
 }
 
 impl Server {
-    /// What a line's value says, or why it says nothing.
+    /// Parses the value of a `server.N` line.
     pub fn parse(text: &str) -> Result<Server, String> {
         let mut parts = text.split(';');
         let (servers, client) = (parts.next().unwrap_or_default(), parts.next());
         if parts.next().is_some() {
-            return Err(format!("{text}: at most one ; may stand in it, before the client's address"));
+            return Err(format!("{text}: expected at most one ';', before the client address"));
         }
         let mut addresses = Vec::new();
         let mut observer = None;
         for address in servers.split('|') {
             let (address, says_observer) = parse_address(address.trim())?;
             if addresses.contains(&address) {
-                return Err(format!("{text}: names the same address twice"));
+                return Err(format!("{text}: duplicate address"));
             }
             addresses.push(address);
             if observer.is_some_and(|observer| says_observer.is_some_and(|says| says != observer)) {
-                return Err(format!("{text}: is both participant and observer"));
+                return Err(format!("{text}: a server cannot be both participant and observer"));
             }
             observer = observer.or(says_observer);
         }
-        // Their order means nothing, so two texts that say the same are the same.
+        // Order is insignificant, so sort to make equivalent lines compare equal.
         addresses.sort();
         let client = client.map(|client| parse_client(client.trim())).transpose()?;
         Ok(Server { addresses, observer: observer.unwrap_or(false), client })
@@ -71,7 +71,7 @@ impl Server {
 }
 
 fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>), String> {
-    let wrong = || format!("{text}: should be host:port:port or host:port:port:participant, or …:observer");
+    let wrong = || format!("{text}: expected host:port:port, optionally followed by :participant or :observer");
     let Some((host, Some(rest))) = host_and_rest(text) else { return Err(wrong()) };
     let mut parts = rest.split(':');
     let (Some(quorum), Some(election), role, None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
@@ -79,18 +79,18 @@ fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>),
     };
     let (quorum_port, election_port) = (port(quorum)?, port(election)?);
     if quorum_port == election_port {
-        return Err(format!("{text}: the ports for the quorum and for the election must differ"));
+        return Err(format!("{text}: the quorum port and the election port must differ"));
     }
     let observer = match role.map(|role| role.trim().to_ascii_lowercase()).as_deref() {
         None => None,
         Some("participant") => Some(false),
         Some("observer") => Some(true),
-        Some(other) => return Err(format!("{other}: should be participant or observer")),
+        Some(other) => return Err(format!("invalid role {other}: expected participant or observer")),
     };
     Ok((QuorumAndElectionAddress { host: host.to_owned(), quorum_port, election_port }, observer))
 }
 
-/// `port`, or `host:port`.
+/// Parses `port` or `host:port`.
 fn parse_client(text: &str) -> Result<HostPort, String> {
     match host_and_rest(text) {
         Some((host, Some(port_text))) => Ok(HostPort { host: host.to_owned(), port: port(port_text)? }),
@@ -99,10 +99,10 @@ fn parse_client(text: &str) -> Result<HostPort, String> {
 }
 
 fn port(text: &str) -> Result<u16, String> {
-    text.trim().parse().map_err(|_| format!("{text}: should be a port, 0 to 65535"))
+    text.trim().parse().map_err(|_| format!("invalid port {text}: expected 0 to 65535"))
 }
 
-/// As Java says it: the role always, addresses in the order of their hosts.
+/// Matches Java's format: addresses are sorted by host, and the role is always included.
 impl fmt::Display for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, address) in self.addresses.iter().enumerate() {

@@ -18,7 +18,7 @@ impl FromStr for Ensemble {
             }
             let read = match line.split_once('=') {
                 Some((key, value)) => ensemble.take(key.trim(), value.trim()).map_err(|why| format!("{}: {why}", key.trim())),
-                None => Err(format!("{line}: should be key=value")),
+                None => Err(format!("{line}: expected key=value")),
             };
             read.map_err(|why| BadLine { line: index + 1, why })?;
             lines.push(line);
@@ -29,33 +29,34 @@ impl FromStr for Ensemble {
 }
 
 impl Ensemble {
-    /// Takes a line's key and value; an error says what is wrong, behind the key.
+    /// Adds one `key=value` line. The caller prefixes the error with the key.
     pub fn take(&mut self, key: &str, value: &str) -> Result<(), String> {
         if let Some(id) = key.strip_prefix("server.") {
             let id = number(id)?;
             let server = Server::parse(value)?;
             if self.servers.insert(NodeId(id), server).is_some() {
-                return Err("is there twice".to_owned());
+                return Err("duplicate key".to_owned());
             }
         } else if let Some(group) = key.strip_prefix("group.") {
             let members = value.split(':').map(|id| number(id.trim()).map(NodeId)).collect::<Result<_, _>>()?;
             if self.groups.insert(number(group)?, members).is_some() {
-                return Err("is there twice".to_owned());
+                return Err("duplicate key".to_owned());
             }
         } else if let Some(id) = key.strip_prefix("weight.") {
             if self.weights.insert(NodeId(number(id)?), number(value)?).is_some() {
-                return Err("is there twice".to_owned());
+                return Err("duplicate key".to_owned());
             }
         } else if key == "version" {
             let version = u64::from_str_radix(value, 16).ok().filter(|&version| i64::try_from(version).is_ok());
-            self.version = version.ok_or_else(|| format!("{value} should be a hexadecimal number"))?;
+            self.version = version.ok_or_else(|| format!("{value} is not a valid hexadecimal number"))?;
         } else {
-            return Err("should be server.N, group.N, weight.N or version".to_owned());
+            return Err("unknown key: expected server.N, group.N, weight.N or version".to_owned());
         }
         Ok(())
     }
 
-    /// Whether the lines together make sense: with groups, each voter is in exactly one (Java: `QuorumHierarchical.parse`).
+    /// Validates the whole configuration: with hierarchical quorums, each voter must be in exactly one group (Java:
+    /// `QuorumHierarchical.parse`).
     pub fn check(&self) -> Result<(), String> {
         if !self.is_hierarchical() {
             return Ok(());
@@ -64,7 +65,7 @@ impl Ensemble {
             let groups = self.groups.values().flatten().filter(|&member| member == id).count();
             if groups != 1 {
                 let found = if groups == 0 { "no group" } else { "several groups" };
-                return Err(format!("server.{} is in {found}, and should be in one, since there are groups or weights", id.0));
+                return Err(format!("server.{} is in {found}: with groups or weights, each voter must be in exactly one group", id.0));
             }
         }
         Ok(())
@@ -73,10 +74,10 @@ impl Ensemble {
 
 fn number(text: &str) -> Result<u64, String> {
     let number = text.parse().ok().filter(|&number| i64::try_from(number).is_ok());
-    number.ok_or_else(|| format!("{text} should be a number"))
+    number.ok_or_else(|| format!("{text} is not a valid non-negative integer"))
 }
 
-/// As Java says it, in the order of the numbers.
+/// Matches Java's format, sorted by id.
 impl fmt::Display for Ensemble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (id, server) in &self.servers {
@@ -125,13 +126,13 @@ mod tests {
     #[test]
     fn a_wrong_line_is_named() {
         for (text, why) in [
-            ("version=0\nserver.1=a:1", "line 2: server.1: a:1: should be host:port:port"),
-            ("server.x=a:1:2", "line 1: server.x: x should be a number"),
-            ("server.1=a:1:2\nserver.1=a:1:2", "line 2: server.1: is there twice"),
-            ("server.1=a:1:1", "line 1: server.1: a:1:1: the ports"),
-            ("server.1=a:1:70000", "line 1: server.1: 70000: should be a port"),
-            ("server.1=a:1:2:voter", "line 1: server.1: voter: should be participant or observer"),
-            ("tickTime=3", "line 1: tickTime: should be server.N"),
+            ("version=0\nserver.1=a:1", "line 2: server.1: a:1: expected host:port:port"),
+            ("server.x=a:1:2", "line 1: server.x: x is not a valid non-negative integer"),
+            ("server.1=a:1:2\nserver.1=a:1:2", "line 2: server.1: duplicate key"),
+            ("server.1=a:1:1", "line 1: server.1: a:1:1: the quorum port and the election port"),
+            ("server.1=a:1:70000", "line 1: server.1: invalid port 70000"),
+            ("server.1=a:1:2:voter", "line 1: server.1: invalid role voter: expected participant or observer"),
+            ("tickTime=3", "line 1: tickTime: unknown key: expected server.N"),
             ("version=zz", "line 1: version: zz"),
         ] {
             let said = text.parse::<Ensemble>().unwrap_err().to_string();

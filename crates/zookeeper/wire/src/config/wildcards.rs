@@ -1,7 +1,7 @@
 //! Wildcard hosts in server lines.
 //!
-//! A container often cannot bind the address under which its peers know it, so its own line says `0.0.0.0`. That is a listen address. It has no
-//! meaning on another server, yet it reaches the others inside the membership.
+//! A container often cannot bind the address that its peers use, so its own line has `0.0.0.0`. This listen address is
+//! meaningless on other servers, but still reaches them as part of the membership.
 
 use super::{Ensemble, QuorumAndElectionAddress, Server};
 

@@ -11,23 +11,23 @@ use crate::config::HostPort;
 use crate::jute::Writer;
 use bytes::{Buf, Bytes, BytesMut};
 
-/// One address.
+/// Protocol version with a single address.
 const VERSION_1: i64 = -65536;
-/// Several.
+/// Protocol version with multiple addresses.
 const VERSION_2: i64 = -65535;
 
-/// The greeting that identifies the server that opened a connection.
+/// Identifies the server that opened a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct InitialMessage {
-    /// Its `myid`. [`i64::MAX`]: an observer that wants no number of its own.
+    /// The sender's `myid`, or [`i64::MAX`] for an observer without a fixed id.
     pub sid: i64,
-    /// Where it can be reached in turn, at its election port. Empty: it does not say (before 3.5), so its configured address counts. So
-    /// it does for addresses that are wildcards ([`HostPort::is_wildcard`]).
+    /// The sender's election addresses, for connecting back. The configured address is used instead if this is empty (before 3.5)
+    /// or a wildcard ([`HostPort::is_wildcard`]).
     pub addresses: Vec<HostPort>,
 }
 
 impl InitialMessage {
-    /// Its bytes. One address is said as every version since 3.5 understands it; several only where `multiAddress.enabled` is set.
+    /// Encodes the message. Every version since 3.5 accepts a single address; multiple addresses require `multiAddress.enabled`.
     pub fn encode(&self) -> Bytes {
         let addresses: Vec<String> = self.addresses.iter().map(HostPort::to_string).collect();
         let mut writer = Writer::with_capacity(64);
@@ -37,8 +37,8 @@ impl InitialMessage {
         writer.finish()
     }
 
-    /// Takes a greeting off `buffer`, once it is whole; `None` until more bytes come. After an error the connection is to be
-    /// closed.
+    /// Consumes a complete message from `buffer`, or returns `None` if more bytes are needed. On error, the caller must close the
+    /// connection.
     pub fn decode(buffer: &mut BytesMut) -> Result<Option<InitialMessage>, Malformed> {
         let Some(first) = buffer.first_chunk().map(|first| i64::from_be_bytes(*first)) else { return Ok(None) };
         if first >= 0 {
@@ -46,22 +46,22 @@ impl InitialMessage {
             return Ok(Some(InitialMessage { sid: first, addresses: Vec::new() }));
         }
         if first != VERSION_1 && first != VERSION_2 {
-            return Err(Malformed::number(0, "a server's id, or version -65536 or -65535", first));
+            return Err(Malformed::number(0, "a server id, or version -65536 or -65535", first));
         }
         let Some(head) = buffer.first_chunk::<20>() else { return Ok(None) };
-        let length = i32::from_be_bytes(*head.last_chunk().expect("four of twenty bytes"));
+        let length = i32::from_be_bytes(*head.last_chunk().expect("header has 20 bytes"));
         let Some(length) = usize::try_from(length).ok().filter(|length| (1..=ADDRESSES_LIMIT).contains(length)) else {
-            return Err(Malformed::number(16, "the length of an address, 1 to 2048", length.into()));
+            return Err(Malformed::number(16, "an address length from 1 to 2048", length.into()));
         };
         if buffer.len() < 20 + length {
             return Ok(None);
         }
         let greeting = buffer.split_to(20 + length);
-        let sid = i64::from_be_bytes(*greeting[8..].first_chunk().expect("eight of twenty bytes"));
+        let sid = i64::from_be_bytes(*greeting[8..].first_chunk().expect("header has 20 bytes"));
         let addresses = String::from_utf8_lossy(&greeting[20..]);
         let addresses = addresses.split('|').map(|address| HostPort::parse(address).ok_or(()));
         let addresses = addresses.collect::<Result<_, ()>>();
-        let addresses = addresses.map_err(|()| Malformed::at(20, "addresses host:port, separated by |"))?;
+        let addresses = addresses.map_err(|()| Malformed::at(20, "host:port addresses separated by |"))?;
         Ok(Some(InitialMessage { sid, addresses }))
     }
 }

@@ -1,19 +1,19 @@
-//! Decodes jute. All input is validated, and no memory is allocated just because a length or count says so.
+//! Decodes jute. All input is validated, and length and count fields are never trusted for allocation.
 
 use crate::Malformed;
 use bytes::Bytes;
 
-/// The longest string or buffer that is read, unless configured otherwise: [`length_limit`] of Java's defaults.
+/// Default maximum length of a string or buffer: the [`length_limit`] for Java's defaults.
 pub const DEFAULT_LIMIT: usize = length_limit(0xf_ffff, 0xf_ffff);
 
-/// The longest string or buffer that is read where `jute.maxbuffer` and `zookeeper.jute.maxbuffer.extrasize` have these values
-/// (Java: `BinaryInputArchive.checkLength`, which takes at least 1024 bytes more than the former).
+/// Maximum length of a string or buffer, given `jute.maxbuffer` and `zookeeper.jute.maxbuffer.extrasize`. The extra size is at
+/// least 1024 bytes (Java: `BinaryInputArchive.checkLength`).
 pub const fn length_limit(max_buffer: usize, extra: usize) -> usize {
     let limit = max_buffer.saturating_add(if extra < 1024 { 1024 } else { extra });
     if limit > i32::MAX as usize { i32::MAX as usize } else { limit }
 }
 
-/// Reads one field after the other.
+/// Reads fields sequentially.
 #[derive(Debug)]
 pub struct Reader<'a> {
     bytes: &'a Bytes,
@@ -22,7 +22,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// A reader of all of `bytes`, which takes no string and no buffer longer than `limit`.
+    /// Creates a reader that rejects strings and buffers longer than `limit`.
     pub fn new(bytes: &'a Bytes, limit: usize) -> Reader<'a> {
         Reader { bytes, offset: 0, limit }
     }
@@ -37,32 +37,32 @@ impl<'a> Reader<'a> {
         self.bytes.len() - self.offset
     }
 
-    /// What was not read yet, as it is. It shares memory with the whole.
+    /// Returns the unread bytes without copying.
     pub fn rest(self) -> Bytes {
         self.bytes.slice(self.offset..)
     }
 
-    /// A boolean: everything but 0 is true, as for Java.
+    /// Reads a boolean. As in Java, any nonzero value is true.
     pub fn bool(&mut self) -> Result<bool, Malformed> {
         Ok(self.array::<1>("a boolean")?[0] != 0)
     }
 
-    /// A byte.
+    /// Reads a byte.
     pub fn byte(&mut self) -> Result<u8, Malformed> {
         Ok(self.array::<1>("a byte")?[0])
     }
 
-    /// An int.
+    /// Reads an int.
     pub fn int(&mut self) -> Result<i32, Malformed> {
-        Ok(i32::from_be_bytes(self.array("an int of 4 bytes")?))
+        Ok(i32::from_be_bytes(self.array("a 4-byte int")?))
     }
 
-    /// A long.
+    /// Reads a long.
     pub fn long(&mut self) -> Result<i64, Malformed> {
-        Ok(i64::from_be_bytes(self.array("a long of 8 bytes")?))
+        Ok(i64::from_be_bytes(self.array("an 8-byte long")?))
     }
 
-    /// A buffer, sharing memory with what is being read.
+    /// Reads a nullable buffer without copying.
     pub fn buffer(&mut self) -> Result<Option<Bytes>, Malformed> {
         let Some(length) = self.length()? else { return Ok(None) };
         let begin = self.offset;
@@ -70,8 +70,8 @@ impl<'a> Reader<'a> {
         Ok(Some(self.bytes.slice(begin..self.offset)))
     }
 
-    /// A string, as Java writes it or in UTF-8. What is neither in it is replaced, as Java replaces it: paths with such characters
-    /// are refused where paths are looked at.
+    /// Reads a nullable string in UTF-8 or Java's encoding. Invalid sequences are replaced as in Java; path validation rejects
+    /// the replacement character later.
     pub fn string(&mut self) -> Result<Option<String>, Malformed> {
         let Some(length) = self.length()? else { return Ok(None) };
         let begin = self.offset;
@@ -79,18 +79,18 @@ impl<'a> Reader<'a> {
         Ok(Some(znodes::text(&self.bytes[begin..self.offset])))
     }
 
-    /// A string that must not be null.
+    /// Reads a non-null string.
     pub fn text(&mut self, what: &'static str) -> Result<String, Malformed> {
         let offset = self.offset;
         self.string()?.ok_or_else(|| Malformed::at(offset, format!("{what}, not null")))
     }
 
-    /// A string; null, as which some clients send every empty one, is empty.
+    /// Reads a string, treating null as empty. Some clients send every empty string as null.
     pub fn text_or_null(&mut self) -> Result<String, Malformed> {
         Ok(self.string()?.unwrap_or_default())
     }
 
-    /// A vector of items, each of which takes at least a byte.
+    /// Reads a nullable vector. Each item must occupy at least one byte.
     pub fn vector<T>(&mut self, mut item: impl FnMut(&mut Self) -> Result<T, Malformed>) -> Result<Option<Vec<T>>, Malformed> {
         let offset = self.offset;
         let count = self.int()?;
@@ -98,7 +98,7 @@ impl<'a> Reader<'a> {
             return Ok(None);
         }
         if count < 0 || count as usize > self.remaining() {
-            return Err(Malformed::number(offset, "a count of items that can follow", count.into()));
+            return Err(Malformed::number(offset, "an item count that fits in the remaining input", count.into()));
         }
         let mut items = Vec::new();
         for _ in 0..count {
@@ -107,22 +107,22 @@ impl<'a> Reader<'a> {
         Ok(Some(items))
     }
 
-    /// A vector of strings, none of them null; null is empty.
+    /// Reads a vector of non-null strings. A null vector is treated as empty.
     pub fn texts(&mut self, what: &'static str) -> Result<Vec<String>, Malformed> {
         Ok(self.vector(|reader| reader.text(what))?.unwrap_or_default())
     }
 
-    /// The int at the current place, which stays unread.
+    /// Returns the next int without consuming it.
     pub(crate) fn peek_int(&self) -> Option<i32> {
         self.bytes[self.offset..].first_chunk().map(|int| i32::from_be_bytes(*int))
     }
 
-    /// Complains about what stands at the current place.
+    /// Returns an error at the current offset.
     pub(crate) fn refuse<T>(&self, expected: &'static str) -> Result<T, Malformed> {
         Err(Malformed::at(self.offset, expected))
     }
 
-    /// The length before a string or buffer, all of which is there.
+    /// Reads a length prefix, and checks it against the limit and the remaining input.
     fn length(&mut self) -> Result<Option<usize>, Malformed> {
         let offset = self.offset;
         let length = self.int()?;
@@ -134,7 +134,7 @@ impl<'a> Reader<'a> {
             return Err(Malformed::number(offset, format!("a length of at most {}", self.limit), length.into()));
         };
         if within > self.remaining() {
-            return Err(Malformed::number(offset, format!("a length within the {} bytes left", self.remaining()), length.into()));
+            return Err(Malformed::number(offset, format!("a length within the remaining {} bytes", self.remaining()), length.into()));
         }
         Ok(Some(within))
     }

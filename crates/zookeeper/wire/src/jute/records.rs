@@ -10,18 +10,18 @@ impl Reader<'_> {
         Ok(Id { scheme: self.text("a scheme")?, id: self.text_or_null()? })
     }
 
-    /// Several; null is nobody.
+    /// Reads a list of identities. Null is treated as empty.
     pub fn ids(&mut self) -> Result<Vec<Id>, Malformed> {
         Ok(self.vector(Reader::id)?.unwrap_or_default())
     }
 
-    /// An access list; null is empty.
+    /// Reads an ACL. Null is treated as empty.
     pub fn acl(&mut self) -> Result<Vec<Acl>, Malformed> {
         let line = |reader: &mut Self| Ok(Acl { permissions: Permissions(reader.int()?), id: reader.id()? });
         Ok(self.vector(line)?.unwrap_or_default())
     }
 
-    /// A node's numbers.
+    /// Reads a Stat.
     pub fn stat(&mut self) -> Result<Stat, Malformed> {
         Ok(Stat {
             czxid: self.long()?,
@@ -40,12 +40,12 @@ impl Reader<'_> {
 }
 
 impl Writer {
-    /// Several people. Never null: Java does not expect that.
+    /// Writes a list of identities. Never writes null, which Java does not expect.
     pub fn ids(&mut self, ids: &[Id]) {
         self.vector(ids, |writer, id| writer.id(id));
     }
 
-    /// An access list.
+    /// Writes an ACL.
     pub fn acl(&mut self, acl: &[Acl]) {
         self.vector(acl, |writer, line| {
             writer.int(line.permissions.0);
@@ -53,9 +53,9 @@ impl Writer {
         });
     }
 
-    /// A node's numbers.
+    /// Writes a Stat.
     pub fn stat(&mut self, stat: &Stat) {
-        // Nearly every reply has one: it is appended at once.
+        // Nearly every reply has a Stat, so append it with a single copy.
         let mut bytes = [0; 68];
         bytes[0..8].copy_from_slice(&stat.czxid.to_be_bytes());
         bytes[8..16].copy_from_slice(&stat.mzxid.to_be_bytes());
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn an_id_that_is_null_is_empty() {
-        // What kazoo sends for its CREATOR_ALL_ACL: one line, all permissions, "auth" and null.
+        // kazoo's CREATOR_ALL_ACL: one entry with all permissions, scheme "auth" and a null id.
         let mut bytes = BytesMut::new();
         bytes.put_slice(&[0, 0, 0, 1, 0, 0, 0, 31, 0, 0, 0, 4]);
         bytes.put_slice(b"auth\xff\xff\xff\xff");

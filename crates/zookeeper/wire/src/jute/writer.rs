@@ -2,31 +2,31 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// Writes one field after the other.
+/// Writes fields sequentially.
 #[derive(Debug, Default)]
 pub struct Writer {
     out: BytesMut,
 }
 
 impl Writer {
-    /// An empty one.
+    /// Creates an empty writer.
     pub fn new() -> Writer {
         Writer::default()
     }
 
-    /// An empty one with room for so many bytes.
+    /// Creates an empty writer with `capacity` bytes preallocated.
     pub fn with_capacity(capacity: usize) -> Writer {
         Writer { out: BytesMut::with_capacity(capacity) }
     }
 
-    /// Appends to `out` whatever `contents` writes.
+    /// Runs `contents` with a writer that appends to `out`.
     pub fn append(out: &mut BytesMut, contents: impl FnOnce(&mut Writer)) {
         let mut writer = Writer { out: std::mem::take(out) };
         contents(&mut writer);
         *out = writer.out;
     }
 
-    /// What was written.
+    /// Returns the encoded bytes.
     pub fn finish(self) -> Bytes {
         self.out.freeze()
     }
@@ -41,30 +41,30 @@ impl Writer {
         self.out.is_empty()
     }
 
-    /// A boolean.
+    /// Writes a boolean.
     pub fn bool(&mut self, value: bool) {
         self.out.put_u8(value.into());
     }
 
-    /// A byte.
+    /// Writes a byte.
     pub fn byte(&mut self, value: u8) {
         self.out.put_u8(value);
     }
 
-    /// An int.
+    /// Writes an int.
     #[inline(never)]
     pub fn int(&mut self, value: i32) {
         // `put_i32` would call `memcpy`.
         self.out.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// A long.
+    /// Writes a long.
     #[inline(never)]
     pub fn long(&mut self, value: i64) {
         self.out.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// A buffer, or null.
+    /// Writes a nullable buffer.
     pub fn buffer(&mut self, value: Option<&[u8]>) {
         match value {
             Some(bytes) => {
@@ -75,12 +75,12 @@ impl Writer {
         }
     }
 
-    /// A string.
+    /// Writes a string.
     pub fn string(&mut self, value: &str) {
         self.buffer(Some(value.as_bytes()));
     }
 
-    /// A vector.
+    /// Writes a vector.
     pub fn vector<T>(&mut self, items: &[T], mut item: impl FnMut(&mut Self, &T)) {
         self.count(items.len());
         for one in items {
@@ -88,28 +88,28 @@ impl Writer {
         }
     }
 
-    /// A vector of strings.
+    /// Writes a vector of strings.
     pub fn strings<S: AsRef<str>>(&mut self, items: &[S]) {
         self.vector(items, |writer, item| writer.string(item.as_ref()));
     }
 
-    /// Bytes as they are.
+    /// Writes bytes without a length prefix.
     pub fn raw(&mut self, bytes: &[u8]) {
         self.out.put_slice(bytes);
     }
 
-    /// Whatever `contents` writes, behind its length: a frame.
+    /// Writes the output of `contents` as a length-prefixed frame.
     pub fn framed(&mut self, contents: impl FnOnce(&mut Self)) {
         let begin = self.out.len();
         self.int(0);
         contents(self);
         let length = self.out.len() - begin - 4;
-        let length = i32::try_from(length).expect("a frame of two gigabytes is not written");
+        let length = i32::try_from(length).expect("frame is smaller than 2 GiB");
         self.out[begin..begin + 4].copy_from_slice(&length.to_be_bytes());
     }
 
-    /// A length or count. Nothing of two gigabytes is ever written: all of it came in over links with smaller bounds.
+    /// Writes a length or count. It cannot reach 2 GiB, because all data arrived over connections with lower limits.
     fn count(&mut self, count: usize) {
-        self.int(i32::try_from(count).expect("a length that fits an int"));
+        self.int(i32::try_from(count).expect("length fits in i32"));
     }
 }

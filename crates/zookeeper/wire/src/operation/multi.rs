@@ -1,4 +1,4 @@
-//! Several operations in one request.
+//! Encoding of multi and multiRead requests.
 //!
 //! ```text
 //! │ type: int │ done: false │ err: int −1 │ record │ type │ done │ err │ record │ … │ type −1 │ done: true │ err −1 │
@@ -19,10 +19,9 @@ pub(crate) struct MultiHeader {
 }
 
 impl MultiHeader {
-    /// The end.
+    /// The terminating header.
     pub(crate) const END: MultiHeader = MultiHeader { kind: -1, done: true, err: -1 };
 
-    /// Before an operation.
     fn of(kind: i32) -> MultiHeader {
         MultiHeader { kind, done: false, err: -1 }
     }
@@ -38,7 +37,7 @@ impl MultiHeader {
     }
 }
 
-/// The operations of a multi. One that is not allowed in it spoils them all (Java: `MultiOperationRecord.deserialize`).
+/// Reads the operations of a multi. A disallowed operation fails the whole request (Java: `MultiOperationRecord.deserialize`).
 pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let ops = each(reader, |kind, reader| match kind {
         opcode::CREATE
@@ -56,7 +55,7 @@ pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     Ok(WriteOp::Multi(ops))
 }
 
-/// The operations of a multiRead.
+/// Reads the operations of a multiRead.
 pub(super) fn read_queries(reader: &mut Reader<'_>) -> DecodeResult<QueryOp> {
     let ops = each(reader, |kind, reader| match kind {
         opcode::GET_DATA | opcode::GET_CHILDREN => Some(query::single(kind, reader)?.map(|(op, _watch)| op)),
@@ -75,7 +74,7 @@ pub(super) fn write_writes(ops: &[WriteOp], writer: &mut Writer) {
 
 pub(super) fn write_queries(ops: &[QueryOp], writer: &mut Writer) {
     for op in ops {
-        // Of getChildren and getChildren2 only the former may stand here.
+        // multiRead allows getChildren but not getChildren2.
         MultiHeader::of(query::number_of_query(op, false)).write(writer);
         query::write_query(op, false, writer);
     }
@@ -95,7 +94,7 @@ fn each<T>(
         }
         match one(header.kind, reader) {
             Some(op) => ops.push(op?),
-            None => return Err(Malformed::number(offset, "an operation that may be part of this", header.kind.into())),
+            None => return Err(Malformed::number(offset, "an operation that is allowed in this multi", header.kind.into())),
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Reads.
+//! Encoding of read operations.
 
 use super::{DecodeResult, multi};
 use crate::jute::{Reader, Writer};
 use crate::opcode;
 use znodes::QueryOp;
 
-/// The read `number`, and whether it leaves a watch. `None` if there is no such read.
+/// Decodes a read and its watch flag. Returns `None` if `op_code` is not a read.
 pub(crate) fn read_query(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(QueryOp, bool)>> {
     match number {
         opcode::MULTI_READ => Some(multi::read_queries(reader).map(|op| (op, false))),
@@ -13,7 +13,7 @@ pub(crate) fn read_query(number: i32, reader: &mut Reader<'_>) -> Option<DecodeR
     }
 }
 
-/// A read that is not several.
+/// Decodes a read other than multiRead.
 pub(super) fn single(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(QueryOp, bool)>> {
     Some(match number {
         opcode::EXISTS => watchable(reader, |path| QueryOp::Exists { path }),
@@ -22,7 +22,7 @@ pub(super) fn single(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResul
         opcode::GET_ACL => plain(reader, |path| QueryOp::GetAcl { path }),
         opcode::GET_ALL_CHILDREN_NUMBER => plain(reader, |path| QueryOp::GetAllChildrenNumber { path }),
         opcode::SYNC => reader.string().map(|path| (QueryOp::Sync { path }, false)),
-        // No prefix is every prefix.
+        // A null prefix matches every path.
         opcode::GET_EPHEMERALS => {
             reader.string().map(|prefix| (QueryOp::GetEphemerals { prefix: prefix.unwrap_or_default() }, false))
         }
@@ -31,7 +31,7 @@ pub(super) fn single(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResul
     })
 }
 
-/// The number of a read. `with_stat` chooses getChildren2.
+/// Returns the opcode of a read. `with_stat` selects getChildren2.
 pub(crate) fn number_of_query(op: &QueryOp, with_stat: bool) -> i32 {
     match op {
         QueryOp::Exists { .. } => opcode::EXISTS,
@@ -47,7 +47,7 @@ pub(crate) fn number_of_query(op: &QueryOp, with_stat: bool) -> i32 {
     }
 }
 
-/// A read's record.
+/// Encodes the record of a read.
 pub(crate) fn write_query(op: &QueryOp, watch: bool, writer: &mut Writer) {
     match op {
         QueryOp::Exists { path } | QueryOp::GetData { path } | QueryOp::GetChildren { path } => {

@@ -6,16 +6,16 @@ use crate::opcode;
 use bytes::Bytes;
 use znodes::{Acl, CreateMode, ErrorCode, Id, Permissions, Reconfig, WriteOp};
 
-/// The write `number` that another server forwards, whose record is `record`. `None` if there is no such write.
+/// Decodes a write forwarded by another server. Returns `None` if `op_code` is not a write.
 ///
-/// Where the record does not make sense the operation is [`WriteOp::Refused`]: it is answered through the log, as Java does (a transaction
-/// of type error is made of it in `PrepRequestProcessor.pRequestHelper`).
+/// A malformed record decodes to [`WriteOp::Rejected`], which is logged as an error transaction (Java:
+/// `PrepRequestProcessor.pRequestHelper`).
 pub(crate) fn read_write(number: i32, record: &Bytes, limit: usize) -> Option<WriteOp> {
     let read = try_write(number, record, limit)?;
     Some(read.unwrap_or_else(|_| WriteOp::Refused { op: number, error: refusal(record) }))
 }
 
-/// The write `number`, whose record is `record`. `None` if there is no such write.
+/// Decodes a write. Returns `None` if `op_code` is not a write.
 pub(crate) fn try_write(number: i32, record: &Bytes, limit: usize) -> Option<DecodeResult<WriteOp>> {
     let mut reader = Reader::new(record, limit);
     Some(match number {
@@ -23,22 +23,22 @@ pub(crate) fn try_write(number: i32, record: &Bytes, limit: usize) -> Option<Dec
         opcode::CLOSE_SESSION => Ok(WriteOp::CloseSession),
         opcode::MULTI => multi::read_writes(&mut reader),
         opcode::RECONFIG => read_reconfig(&mut reader).map(WriteOp::Reconfig),
-        // A check stands in a multi only.
+        // check is only valid inside a multi.
         opcode::CHECK => return None,
         _ => single(number, OpContext::Alone, &mut reader)?,
     })
 }
 
-/// Whether an operation stands alone or is part of a multi.
+/// Whether an operation is standalone or part of a multi.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum OpContext {
     Alone,
-    /// Java's server takes apart all operations of a multi before it looks at any, and stumbles over what is null
+    /// Java deserializes all operations of a multi before validating any, and throws on null fields
     /// (`MultiOperationRecord.deserialize`, `PrepRequestProcessor.getPendingChanges`).
     InMulti,
 }
 
-/// An operation that may stand alone and in a multi. `None` if there is no such write.
+/// Decodes a single-node write, standalone or in a multi. Returns `None` for other opcodes.
 pub(super) fn single(number: i32, place: OpContext, reader: &mut Reader<'_>) -> Option<DecodeResult<WriteOp>> {
     Some(match number {
         opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => create(number, place, reader),
@@ -51,7 +51,6 @@ pub(super) fn single(number: i32, place: OpContext, reader: &mut Reader<'_>) -> 
     })
 }
 
-/// The number of an operation.
 pub(crate) fn number_of(op: &WriteOp) -> i32 {
     match op {
         WriteOp::CreateSession { .. } => opcode::CREATE_SESSION,
@@ -67,7 +66,7 @@ pub(crate) fn number_of(op: &WriteOp) -> i32 {
     }
 }
 
-/// An operation's record.
+/// Encodes the record of a write.
 pub(crate) fn write_write(op: &WriteOp, writer: &mut Writer) {
     match op {
         WriteOp::CreateSession { timeout } => writer.int(*timeout),
@@ -102,7 +101,7 @@ pub(crate) fn write_write(op: &WriteOp, writer: &mut Writer) {
     }
 }
 
-/// What a client asks for with reconfig. Each of the texts may be null.
+/// Encodes a reconfig request. Each string may be null.
 pub(crate) fn write_reconfig(ask: &Reconfig, writer: &mut Writer) {
     for servers in [&ask.joining, &ask.leaving, &ask.members] {
         writer.buffer(servers.as_ref().map(|servers| servers.as_bytes()));
@@ -115,8 +114,9 @@ pub(crate) fn read_reconfig(reader: &mut Reader<'_>) -> DecodeResult<Reconfig> {
     Ok(Reconfig { joining, leaving, members, from_version: reader.long()? })
 }
 
-/// Writes a record that the reading server refuses with this error. Where possible the record is complete: Java's leader gives an
-/// unreadable request no zxid of its own, so its followers send no reply. (Only a multi has its zxid before it is read.)
+/// Writes a record that the receiving server rejects with `error`. The record is complete where possible, because a Java leader
+/// assigns no zxid to an unparsable request, and its followers then send no reply. (Only a multi gets its zxid before it is
+/// parsed.)
 fn write_refused(op: i32, error: ErrorCode, writer: &mut Writer) {
     match (op, error) {
         (
@@ -137,7 +137,7 @@ fn write_refused(op: i32, error: ErrorCode, writer: &mut Writer) {
         }
         (opcode::SET_ACL, ErrorCode::MarshallingError) => {
             writer.string("/");
-            // One entry, which gives no right to nobody.
+            // One entry, with no permissions and a null id.
             writer.int(1);
             writer.int(0);
             writer.string("world");
@@ -148,15 +148,15 @@ fn write_refused(op: i32, error: ErrorCode, writer: &mut Writer) {
     }
 }
 
-/// Why a record that makes no sense is refused: it may be a refusal that was forwarded.
+/// Returns the error for a malformed record, which may itself encode a forwarded rejection.
 fn refusal(record: &Bytes) -> ErrorCode {
     let forwarded = <[u8; 4]>::try_from(&record[..]).ok().map(i32::from_be_bytes);
     forwarded.and_then(ErrorCode::from_number).unwrap_or(ErrorCode::MarshallingError)
 }
 
-/// What stands for no time to live.
+/// Sentinel for an absent TTL.
 const NO_TTL: i64 = -1;
-/// Of no kind of node.
+/// Flags that match no create mode.
 const NO_FLAGS: i32 = -1;
 
 fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
@@ -169,14 +169,14 @@ fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> DecodeResul
     match (mode(flags, ttl), path) {
         // Java: CreateMode.fromFlag.
         (None, _) => refused(ErrorCode::BadArguments),
-        // Java: PrepRequestProcessor.validatePathForCreate, which expects one.
+        // Java: `PrepRequestProcessor.validatePathForCreate` requires a non-null path.
         (_, None) => refused(ErrorCode::MarshallingError),
         _ if acl.is_unreadable(number, place) => refused(ErrorCode::MarshallingError),
         (Some(mode), Some(path)) => Ok(WriteOp::Create { path, data, acl: acl.entries, mode, op: number }),
     }
 }
 
-/// Java: PrepRequestProcessor.getParentPathAndValidate, which expects a path.
+/// Reads a path and a version. The path must not be null (Java: `PrepRequestProcessor.getParentPathAndValidate`).
 fn at_version(number: i32, reader: &mut Reader<'_>, op: impl FnOnce(String, i32) -> WriteOp) -> DecodeResult<WriteOp> {
     let (path, version) = (reader.string()?, reader.int()?);
     Ok(path.map_or(WriteOp::Refused { op: number, error: ErrorCode::MarshallingError }, |path| op(path, version)))
@@ -198,11 +198,11 @@ fn set_acl(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     Ok(WriteOp::SetAcl { path, acl: acl.entries, version })
 }
 
-/// An access list that a client asks for. What is null in it is empty; kazoo sends the id of `auth` so.
+/// The ACL in a request. Null fields are treated as empty; kazoo sends a null id for `auth`.
 struct RequestedAclList {
     entries: Vec<Acl>,
     is_null: bool,
-    /// An entry names nobody, in a scheme that asks who it is.
+    /// Whether an entry has a null id in a scheme that requires one.
     lacks_id: bool,
 }
 
@@ -217,13 +217,13 @@ impl RequestedAclList {
         Ok(RequestedAclList { is_null: entries.is_none(), entries: entries.unwrap_or_default(), lacks_id })
     }
 
-    /// Whether Java's server stumbles over it in this operation (`PrepRequestProcessor.fixupACL`, `CreateOptions`).
+    /// Whether Java throws on this ACL in this operation (`PrepRequestProcessor.fixupACL`, `CreateOptions`).
     fn is_unreadable(&self, op: i32, place: OpContext) -> bool {
         self.lacks_id || self.is_null && place == OpContext::InMulti && op != opcode::CREATE_TTL
     }
 }
 
-/// The kind of node that `flags` ask for (Java: `CreateMode`).
+/// Decodes create flags (Java: `CreateMode`).
 fn mode(flags: i32, ttl: i64) -> Option<CreateMode> {
     Some(match flags {
         0 => CreateMode::Persistent { sequential: false },

@@ -10,51 +10,52 @@ use zab::Packet;
 /// Bytes before a packet's data: type, zxid, and the data's length.
 const HEAD: usize = 16;
 
-/// The longest transaction that is taken from a leader, whatever `jute.maxbuffer` says: what is logged there has to be logged here, too,
-/// or leader and learner part for good. Ours keeps to less, but a session's end names all its ephemeral nodes (ZOOKEEPER-4306), and a
-/// log may be older than that bound. Half of what a link lets wait; memory is taken as the bytes come.
+/// Maximum size of a transaction from the leader, regardless of `jute.maxbuffer`. A learner that cannot log one of the leader's
+/// transactions can never rejoin. A Quorate leader enforces a lower limit, but closeSession lists all of a session's ephemeral
+/// nodes (ZOOKEEPER-4306), and a log may predate that limit. The value is half of a peer link's queue limit. Memory is allocated
+/// as the bytes arrive.
 pub const TXN_MAX: usize = 64 << 20;
 
-/// The most that the ids of a client may take (Java: no bound).
+/// Maximum total size of a client's identities (unlimited in Java).
 const IDS: usize = 1 << 20;
 
 /// A packet from a peer, with the extra fields that the protocol's core leaves to the driver.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReceivedPacket {
-    /// What it says.
+    /// The decoded packet.
     pub packet: Packet,
-    /// What it says beside that.
+    /// The fields for the driver.
     pub also: PacketExtras,
 }
 
 /// Fields of some packets that the protocol's core does not use.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PacketExtras {
-    /// Nothing.
+    /// The packet has no extra fields.
     Nothing,
     /// FOLLOWERINFO, OBSERVERINFO.
     Learner {
-        /// Who speaks. `None`: a learner that does not say, which only versions before 3.3 do.
+        /// The sender's server id. `None` only for versions before 3.3.
         sid: Option<i64>,
-        /// The protocol's version that it speaks. Below [`super::PROTOCOL_VERSION`] it knows neither LEADERINFO nor ACKEPOCH, and cannot be
-        /// served.
+        /// The learner's protocol version. Versions below [`super::PROTOCOL_VERSION`] lack LEADERINFO and ACKEPOCH, and are not
+        /// supported.
         protocol: i32,
     },
     /// NEWLEADER: the text of the leader's configuration.
     Configuration(Bytes),
-    /// COMMITANDACTIVATE, INFORMANDACTIVATE: who leads from now on.
+    /// COMMITANDACTIVATE, INFORMANDACTIVATE: the designated leader.
     Successor(NodeId),
 }
 
-/// Takes the next packet off `buffer`, once it is whole; `None` until more bytes come. After an error the connection is to be
-/// closed. `limit` is [`crate::jute::length_limit`].
+/// Consumes a complete packet from `buffer`, or returns `None` if more bytes are needed. On error, the caller must close the
+/// connection. `limit` is [`crate::jute::length_limit`].
 ///
-/// No more is taken than the packet itself: what follows SNAP is the snapshot.
+/// Never consumes bytes past the packet, because SNAP is followed by the snapshot.
 pub fn decode(buffer: &mut BytesMut, limit: usize) -> Result<Option<ReceivedPacket>, Malformed> {
     take(buffer, limit, limit)
 }
 
-/// [`decode`], for a learner: its leader's transactions may be longer, up to [`TXN_MAX`].
+/// Like [`decode`], but accepts transactions of up to [`TXN_MAX`] bytes.
 pub fn decode_from_leader(buffer: &mut BytesMut, limit: usize) -> Result<Option<ReceivedPacket>, Malformed> {
     take(buffer, limit, limit.max(TXN_MAX))
 }
@@ -70,9 +71,9 @@ fn take(buffer: &mut BytesMut, limit: usize, txn_limit: usize) -> Result<Option<
     }
 }
 
-/// Takes a packet of `length` bytes. Of those that every write brings, no more is split off than is kept.
+/// Consumes a packet of `length` bytes. On the hot path (ACK, COMMIT, PROPOSAL), only retained bytes are split off.
 fn take_whole(buffer: &mut BytesMut, length: usize) -> Result<ReceivedPacket, Malformed> {
-    let zxid = i64::from_be_bytes(*buffer[4..].first_chunk().expect("a whole head"));
+    let zxid = i64::from_be_bytes(*buffer[4..].first_chunk().expect("header is complete"));
     let (packet, rest) = match int(buffer) {
         number::ACK => (Packet::Ack { position: position(zxid)? }, length),
         number::COMMIT => (Packet::Commit { position: position(zxid)? }, length),
@@ -87,7 +88,7 @@ fn take_whole(buffer: &mut BytesMut, length: usize) -> Result<ReceivedPacket, Ma
     Ok(ReceivedPacket { packet, also: PacketExtras::Nothing })
 }
 
-/// How long the packet at the beginning of `buffer` is, as soon as that can be said.
+/// Returns the length of the first packet in `buffer`, or `None` if it cannot be determined yet.
 fn length(buffer: &[u8], limit: usize) -> Result<Option<usize>, Malformed> {
     let Some(head) = buffer.first_chunk::<HEAD>() else { return Ok(None) };
     let data = bounded(int(&head[12..]), 12, limit)?;
@@ -95,7 +96,7 @@ fn length(buffer: &[u8], limit: usize) -> Result<Option<usize>, Malformed> {
     let Some(count) = buffer.get(end..end + 4) else { return Ok(None) };
     let count = int(count);
     if !(-1..=(IDS / 8) as i32).contains(&count) {
-        return Err(Malformed::number(end, "a number of ids", count.into()));
+        return Err(Malformed::number(end, "a valid identity count", count.into()));
     }
     end += 4;
     let ids = end;
@@ -104,7 +105,7 @@ fn length(buffer: &[u8], limit: usize) -> Result<Option<usize>, Malformed> {
         let Some(length) = buffer.get(end..end + 4) else { return Ok(None) };
         end += 4 + bounded(int(length), end, IDS)?;
         if end - ids > IDS {
-            return Err(Malformed::at(end, format!("ids of at most {IDS} bytes")));
+            return Err(Malformed::at(end, format!("identities of at most {IDS} bytes")));
         }
     }
     Ok(Some(end))
@@ -119,7 +120,7 @@ fn bounded(length: i32, offset: usize, limit: usize) -> Result<usize, Malformed>
 }
 
 fn int(bytes: &[u8]) -> i32 {
-    i32::from_be_bytes(*bytes.first_chunk().expect("four bytes"))
+    i32::from_be_bytes(*bytes.first_chunk().expect("at least 4 bytes remain"))
 }
 
 fn packet_of(bytes: &Bytes) -> Result<ReceivedPacket, Malformed> {
@@ -143,16 +144,16 @@ fn packet_of(bytes: &Bytes) -> Result<ReceivedPacket, Malformed> {
         number::REQUEST => match request::operation_of(&data) {
             Some(opcode::SYNC) => Packet::SyncRequest,
             Some(_) => Packet::Request(bytes.clone()),
-            None => return Err(Malformed::at(HEAD, "session, cxid and operation of a request")),
+            None => return Err(Malformed::at(HEAD, "the session, cxid and opcode of a request")),
         },
         number::SYNC => Packet::Sync,
         number::COMMIT_AND_ACTIVATE | number::INFORM_AND_ACTIVATE => return change(kind, zxid, &data),
-        _ => return Err(Malformed::number(0, "the number of a packet", kind.into())),
+        _ => return Err(Malformed::number(0, "a known packet type", kind.into())),
     };
     Ok(ReceivedPacket { packet, also: PacketExtras::Nothing })
 }
 
-/// The commit of a change of the servers. The packet for observers also carries the transaction.
+/// Decodes the commit of a reconfig. The packet for observers also carries the transaction.
 fn change(kind: i32, zxid: i64, data: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let successor = Reader::new(data, data.len()).long()?;
     let Ok(successor) = u64::try_from(successor) else {
@@ -165,12 +166,12 @@ fn change(kind: i32, zxid: i64, data: &Bytes) -> Result<ReceivedPacket, Malforme
     Ok(ReceivedPacket { packet, also: PacketExtras::Successor(NodeId(successor)) })
 }
 
-/// Where a zxid points. Negative ones stand for nothing where a position is needed.
+/// Converts a zxid to a position, rejecting negative values.
 fn position(zxid: i64) -> Result<Position, Malformed> {
     u64::try_from(zxid).map(Position::from_zxid).map_err(|_| Malformed::number(4, "a zxid", zxid))
 }
 
-/// A transaction, whose own header must agree with its packet's.
+/// Builds a log entry. The transaction's zxid must match the packet's.
 fn entry(zxid: i64, data: Bytes) -> Result<Entry, Malformed> {
     let position = position(zxid)?;
     if txn::position_of(&data) != Some(position) {
@@ -179,14 +180,14 @@ fn entry(zxid: i64, data: Bytes) -> Result<Entry, Malformed> {
     Ok(Entry { position, kind: EntryKind::Command, data })
 }
 
-/// A learner's first word. Older learners say less (Java: `LearnerHandler.run`).
+/// Decodes a learner's first packet. Older versions omit trailing fields (Java: `LearnerHandler.run`).
 fn learner_info(kind: i32, zxid: i64, data: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let mut reader = Reader::new(data, data.len());
     let sid = if reader.remaining() >= 8 { Some(reader.long()?) } else { None };
     let protocol = if reader.remaining() >= 4 { reader.int()? } else { 0 };
     let config_version = if reader.remaining() >= 8 { reader.long()? } else { 0 };
     let Ok(config_version) = u64::try_from(config_version) else {
-        return Err(Malformed::number(HEAD + 12, "the version of a configuration", config_version));
+        return Err(Malformed::number(HEAD + 12, "a configuration version", config_version));
     };
     let observer = kind == number::OBSERVER_INFO;
     // A Java server that does not trust its empty database has the zxid -1, and takes its epoch from that (`QuorumPeer.loadDataBase`).
@@ -213,7 +214,7 @@ fn touched(data: &Bytes) -> Result<Vec<(i64, i32)>, Malformed> {
     Ok(touched)
 }
 
-/// A question is 12 bytes, an answer 9.
+/// Decodes REVALIDATE. A request has 12 bytes, and a response has 9.
 fn revalidate(data: &Bytes) -> Result<SessionNote, Malformed> {
     let mut reader = Reader::new(data, data.len());
     let session = reader.long()?;

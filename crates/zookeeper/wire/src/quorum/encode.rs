@@ -10,14 +10,14 @@ use zab::Packet;
 /// The sender's id and configuration. The protocol's core leaves these packet fields to the driver.
 #[derive(Clone, Debug)]
 pub struct SenderInfo {
-    /// Its `myid`, for FOLLOWERINFO and OBSERVERINFO.
+    /// The sender's `myid`, for FOLLOWERINFO and OBSERVERINFO.
     pub sid: i64,
-    /// The text of its configuration, for NEWLEADER.
+    /// The sender's configuration text, for NEWLEADER.
     pub configuration: Bytes,
 }
 
 impl SenderInfo {
-    /// The commit of a change of the servers, which names who leads from now on.
+    /// Encodes the commit of a reconfig, with `successor` as the designated leader.
     pub fn encode_change(&self, packet: &Packet, successor: NodeId) -> Bytes {
         let successor = successor.0 as i64;
         match packet {
@@ -32,7 +32,7 @@ impl SenderInfo {
         }
     }
 
-    /// Appends a packet's bytes to `out`. Those that every write brings are made there.
+    /// Appends a packet to `out`. Hot-path packets are encoded in place.
     pub fn append(&self, packet: &Packet, out: &mut BytesMut) {
         match packet {
             Packet::Ack { position } => append_packet(number::ACK, zxid(*position), None, out),
@@ -44,8 +44,8 @@ impl SenderInfo {
         }
     }
 
-    /// A packet's bytes. They depend on the packet alone (but for the three that tell who speaks), so one encoding does for
-    /// every learner.
+    /// Encodes a packet. The bytes depend only on the packet and, for three types, on the sender, so all learners can share one
+    /// encoding.
     pub fn encode(&self, packet: &Packet) -> Bytes {
         match packet {
             Packet::LearnerInfo { accepted, observer, config_version } => {
@@ -74,7 +74,7 @@ impl SenderInfo {
             Packet::Proposal { entry } => data_packet(number::PROPOSAL, zxid(entry.position), |writer| writer.raw(&entry.data)),
             Packet::Commit { position } => bare(number::COMMIT, zxid(*position)),
             Packet::Inform { entry } => data_packet(number::INFORM, zxid(entry.position), |writer| writer.raw(&entry.data)),
-            // Never null, though a leader's own pings are in Java: a Java leader falls over an answer without data.
+            // Unlike in a Java leader's pings, the data is never null: a Java leader fails on a response without data.
             Packet::Ping { last, touched } => data_packet(number::PING, zxid(*last), |writer| write_touched(touched, writer)),
             Packet::Revalidate(note) => revalidate(note),
             Packet::Request(bytes) => bytes.clone(),
@@ -95,7 +95,7 @@ fn epoch(epoch: u64) -> i64 {
     zxid(Position::new(epoch, 0))
 }
 
-/// Without data.
+/// Encodes a packet with null data.
 fn bare(kind: i32, zxid: i64) -> Bytes {
     let mut out = BytesMut::with_capacity(20);
     append_packet(kind, zxid, None, &mut out);
@@ -111,7 +111,6 @@ fn append_packet(kind: i32, zxid: i64, data: Option<&[u8]>, out: &mut BytesMut) 
     });
 }
 
-/// With data.
 fn data_packet(kind: i32, zxid: i64, data: impl FnOnce(&mut Writer)) -> Bytes {
     let mut writer = Writer::with_capacity(256);
     writer.int(kind);
@@ -121,8 +120,8 @@ fn data_packet(kind: i32, zxid: i64, data: impl FnOnce(&mut Writer)) -> Bytes {
     writer.finish()
 }
 
-/// A question is 12 bytes, an answer 9. (Touches travel with the answer to PING. A leader takes one at any time, so that is what
-/// becomes of touches that come this way.)
+/// Encodes a session message. A REVALIDATE request has 12 bytes, and a response has 9. Touches are sent as a PING response, which
+/// a leader accepts at any time.
 fn revalidate(note: &SessionNote) -> Bytes {
     match note {
         SessionNote::Touched(touched) => data_packet(number::PING, 0, |writer| write_touched(touched, writer)),

@@ -1,4 +1,4 @@
-//! The numbers of the packets (Java: `Leader`).
+//! Quorum packet types (Java: `Leader`).
 
 pub(crate) const REQUEST: i32 = 1;
 pub(crate) const PROPOSAL: i32 = 2;

@@ -1,44 +1,43 @@
-//! Finds the end of a snapshot on the wire. Its length is not sent, so it is parsed as it passes.
+//! Finds the end of a snapshot on the wire. The length is not sent, so the stream is parsed incrementally.
 //!
 //! ```text
-//! │ count │ session: long, timeout: int │ … │ count │ key: long, access list │ … │ path │ data │ key: long │ 60 bytes │ … │ "/" │ "BenWasHere" │
-//! └───────── sessions ─────────┘ └──────── access lists ────────┘ └────────────── nodes ──────────────┘  end   signature
+//! │ count │ session: long, timeout: int │ … │ count │ key: long, ACL │ … │ path │ data │ key: long │ 60 bytes │ … │ "/" │ "BenWasHere" │
+//! └─────────────── sessions ────────────────┴─────────── ACLs ───────────┴──────────────── nodes ─────────────────┘ end    signature
 //! ```
 //!
-//! The body up to and including its end is what a snapshot file holds between its header and its first seal.
+//! The body, including the end marker, is identical to the part of a snapshot file between its header and its first seal.
 
 use crate::Malformed;
 use bytes::Bytes;
 
-/// What comes after the body.
 const SIGNATURE: &[u8] = b"\0\0\0\x0aBenWasHere";
 
-/// What comes after the body of a snapshot on the wire (Java: `LearnerHandler.run`).
+/// The signature that follows a snapshot's body on the wire (Java: `LearnerHandler.run`).
 pub fn signature() -> Bytes {
     Bytes::from_static(SIGNATURE)
 }
 
-/// A node's bytes behind its data: the key of its access list, and its numbers.
+/// Size of the ACL key and the Stat that follow a node's data.
 const NODE_TAIL: usize = 68;
 
-/// Scans a snapshot as it passes, in pieces of any size.
+/// Scans a snapshot stream in chunks of any size.
 #[derive(Debug)]
 pub struct SnapshotEndFinder {
     limit: usize,
     state: State,
-    /// Bytes to pass over before anything is looked at again.
+    /// Bytes to skip before the next parsed field.
     skip: u64,
-    /// What was seen of the field that is to be looked at.
+    /// The part of the current field received so far.
     field: Vec<u8>,
     passed: u64,
 }
 
-/// The result of scanning one piece.
+/// The result of scanning one chunk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ScanResult {
-    /// So many of its bytes belong to the body.
+    /// Number of bytes in the chunk that belong to the body.
     pub body: usize,
-    /// So many of its bytes belong to body and signature: packets follow.
+    /// Number of bytes consumed as body or signature. Any remaining bytes are packets.
     pub used: usize,
     /// The signature is complete.
     pub done: bool,
@@ -59,7 +58,7 @@ enum State {
 }
 
 impl State {
-    /// How many bytes have to be looked at.
+    /// Size of the field that is parsed in this state.
     fn field(self) -> usize {
         match self {
             State::ListHead { .. } => 12,
@@ -73,12 +72,12 @@ impl State {
 }
 
 impl SnapshotEndFinder {
-    /// At the beginning of a snapshot. `limit` is [`crate::jute::length_limit`].
+    /// Creates a scanner at the start of a snapshot. `limit` is [`crate::jute::length_limit`].
     pub fn new(limit: usize) -> SnapshotEndFinder {
         SnapshotEndFinder { limit, state: State::SessionCount, skip: 0, field: Vec::new(), passed: 0 }
     }
 
-    /// Follows the next piece. After an error the connection is to be closed.
+    /// Scans the next chunk. On error, the caller must close the connection.
     pub fn scan(&mut self, piece: &[u8]) -> Result<ScanResult, Malformed> {
         let (mut used, mut body) = (0, 0);
         while self.state != State::Done {
@@ -101,7 +100,7 @@ impl SnapshotEndFinder {
         Ok(ScanResult { body, used, done: self.state == State::Done })
     }
 
-    /// Looks at a field that is complete.
+    /// Parses a complete field and returns the next state.
     fn look(&mut self, field: &[u8]) -> Result<State, Malformed> {
         Ok(match self.state {
             State::SessionCount => {
@@ -137,7 +136,7 @@ impl SnapshotEndFinder {
                 State::Path
             }
             State::Signature if field == SIGNATURE => State::Done,
-            State::Signature => return Err(self.refuse("the signature of a snapshot", None)),
+            State::Signature => return Err(self.refuse("the snapshot signature", None)),
             State::Done => State::Done,
         })
     }
@@ -155,7 +154,7 @@ impl SnapshotEndFinder {
         }
     }
 
-    /// The place is that behind the field.
+    /// Builds an error at the offset just after the current field.
     fn refuse(&self, expected: &'static str, found: Option<i32>) -> Malformed {
         Malformed { offset: self.passed as usize, expected: expected.into(), found: found.map(i64::from) }
     }
@@ -170,7 +169,7 @@ fn next_line(lists: u32, lines: u32) -> State {
 }
 
 fn int(field: &[u8]) -> i32 {
-    i32::from_be_bytes(*field.first_chunk().expect("a field of four bytes or more"))
+    i32::from_be_bytes(*field.first_chunk().expect("field has at least 4 bytes"))
 }
 
 #[cfg(test)]
@@ -178,7 +177,7 @@ mod tests {
     use super::*;
     use crate::jute::Writer;
 
-    /// Sessions, access lists, nodes, then two bytes of the next packet.
+    /// Builds a snapshot with sessions, ACLs and nodes, followed by two bytes of the next packet.
     fn stream() -> (Vec<u8>, usize) {
         let mut writer = Writer::new();
         writer.int(2);
@@ -220,8 +219,8 @@ mod tests {
                     break;
                 }
             }
-            assert!(done, "pieces of {size}");
-            assert_eq!((bodies, used), (body, body + SIGNATURE.len()), "pieces of {size}");
+            assert!(done, "chunk size {size}");
+            assert_eq!((bodies, used), (body, body + SIGNATURE.len()), "chunk size {size}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! The record behind a transaction's header (Java: `SerializeUtils.deserializeTxn`).
+//! The record that follows a transaction's header (Java: `SerializeUtils.deserializeTxn`).
 
 use crate::Malformed;
 use crate::jute::{Reader, Writer};
@@ -29,7 +29,7 @@ pub(super) fn write(kind: TxnOpCode, change: &Change, writer: &mut Writer) {
             }
             writer.int(*parent_cversion);
             if kind == TxnOpCode::CREATE_TTL {
-                writer.long(ttl.expect("createTTL has a time to live"));
+                writer.long(ttl.expect("createTTL has a TTL"));
             }
         }
         Change::Delete { path } => writer.string(path),
@@ -55,17 +55,17 @@ pub(super) fn write(kind: TxnOpCode, change: &Change, writer: &mut Writer) {
     }
 }
 
-/// One part of a multi: its type, then its record as a buffer.
+/// Reads a sub-transaction of a multi: its type, then its record as a buffer.
 fn part(reader: &mut Reader<'_>) -> Result<(TxnOpCode, Change), Malformed> {
     let kind = TxnOpCode(reader.int()?);
     let offset = reader.offset() + 4;
-    let Some(record) = reader.buffer()? else { return reader.refuse("the record of a part of a multi, not null") };
+    let Some(record) = reader.buffer()? else { return reader.refuse("a non-null sub-transaction record") };
     let mut within = Reader::new(&record, record.len());
     let change = simple(kind, &mut within).map_err(|malformed| Malformed { offset: offset + malformed.offset, ..malformed })?;
     Ok((kind, change))
 }
 
-/// What may stand alone and in a multi. Sessions and multis within a multi do not exist.
+/// Reads a record that is valid both standalone and in a multi. This excludes session operations and multis.
 fn simple(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
     match kind {
         TxnOpCode::CREATE | TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL => create(kind, reader),
@@ -76,7 +76,7 @@ fn simple(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, Malformed>
         TxnOpCode::SET_ACL => Ok(Change::SetAcl { path: reader.text("a path")?, acl: reader.acl()?, version: reader.int()? }),
         TxnOpCode::CHECK => Ok(Change::Check { path: reader.text("a path")?, version: reader.int()? }),
         TxnOpCode::ERROR => Ok(Change::Error { code: reader.int()? }),
-        TxnOpCode(other) => Err(Malformed::number(reader.offset(), "the record of a known type of transaction", other.into())),
+        TxnOpCode(other) => Err(Malformed::number(reader.offset(), "a known transaction type", other.into())),
     }
 }
 
@@ -92,8 +92,8 @@ fn create(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, Malformed>
 }
 
 fn close_session(reader: &mut Reader<'_>) -> Result<Change, Malformed> {
-    // Before ZooKeeper 3.6, and with `zookeeper.closeSessionTxn.enabled=false`, there is no record. A digest may follow at once; as
-    // a list it would name two nodes without a name.
+    // Before ZooKeeper 3.6, and with `zookeeper.closeSessionTxn.enabled=false`, there is no record, and a digest may follow
+    // directly. This is unambiguous: parsed as a list, the digest would be two empty paths.
     let without_record = match reader.remaining() {
         0 => true,
         super::DIGEST => reader.peek_int() == Some(TreeDigest::VERSION),
