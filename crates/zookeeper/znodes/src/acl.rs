@@ -1,4 +1,4 @@
-//! Access lists: identities and their permissions on a node.
+//! ACLs: identities and their permissions on a node.
 
 use alloc::string::String;
 
@@ -7,20 +7,20 @@ use alloc::string::String;
 pub struct Id {
     /// The scheme.
     pub scheme: String,
-    /// The name within it.
+    /// The identity within the scheme.
     pub id: String,
 }
 
-/// One entry of a node's access list.
+/// One entry of a node's ACL.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Acl {
-    /// What is allowed.
+    /// The granted permissions.
     pub permissions: Permissions,
-    /// To whom.
+    /// The identity that they are granted to.
     pub id: Id,
 }
 
-/// A set of permissions, in the wire's bits.
+/// A set of permissions, as the bit mask used on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Permissions(pub i32);
 
@@ -33,12 +33,12 @@ impl Permissions {
     pub const CREATE: Permissions = Permissions(4);
     /// Delete children.
     pub const DELETE: Permissions = Permissions(8);
-    /// Set the access list.
+    /// Set the ACL.
     pub const ADMIN: Permissions = Permissions(16);
-    /// All of them.
+    /// All permissions.
     pub const ALL: Permissions = Permissions(31);
 
-    /// Whether any of `wanted` is among them.
+    /// Whether the set contains any permission in `wanted`.
     pub fn any_of(self, wanted: Permissions) -> bool {
         self.0 & wanted.0 != 0
     }

@@ -1,4 +1,4 @@
-//! Each access list is kept once, under a number (Java: `ReferenceCountedACLCache`).
+//! Interned, reference-counted ACLs (Java: `ReferenceCountedACLCache`).
 
 use crate::{Acl, Id, Permissions};
 use alloc::collections::BTreeMap;
@@ -6,26 +6,26 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-/// The key of an access list, in memory and in snapshots.
+/// The key of an ACL, in memory and in snapshots.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct AclKey(pub(crate) u32);
 
 impl AclKey {
-    /// Everybody may do everything: the list that needs no entry. −1 in snapshots.
+    /// The open ACL, which needs no cache entry. Stored as −1 in snapshots.
     pub(crate) const OPEN: AclKey = AclKey(u32::MAX);
 
-    /// The number in a snapshot.
+    /// The key as stored in a snapshot.
     pub(crate) fn number(self) -> i64 {
         if self == AclKey::OPEN { -1 } else { i64::from(self.0) }
     }
 }
 
-/// `world:anyone` may do this.
+/// An entry that grants `permissions` to `world:anyone`.
 pub(crate) fn anyone(permissions: Permissions) -> Acl {
     Acl { permissions, id: Id { scheme: "world".into(), id: "anyone".into() } }
 }
 
-/// All access lists in use.
+/// All ACLs in use.
 pub(crate) struct Acls {
     lists: BTreeMap<AclKey, SharedAcl>,
     keys: BTreeMap<Arc<[Acl]>, AclKey>,
@@ -50,52 +50,51 @@ impl Acls {
         }
     }
 
-    /// The list with this number.
     pub(crate) fn get(&self, key: AclKey) -> &Arc<[Acl]> {
         if key == AclKey::OPEN {
             return &self.open;
         }
-        &self.lists.get(&key).expect("a list in use is kept").acl
+        &self.lists.get(&key).expect("referenced ACL is cached").acl
     }
 
-    /// The list of nobody, for events that concern no parent.
+    /// The empty ACL, for events that do not involve a parent.
     pub(crate) fn empty(&self) -> &Arc<[Acl]> {
         &self.empty
     }
 
-    /// The number of a list that one more node uses.
+    /// Interns an ACL, increments its reference count, and returns its key.
     pub(crate) fn acquire(&mut self, acl: Vec<Acl>) -> AclKey {
         if let Some(&key) = self.keys.get(acl.as_slice()) {
             self.acquire_key(key);
             return key;
         }
         self.last += 1;
-        assert!(self.last < AclKey::OPEN.0, "more access lists were made than there are numbers");
+        assert!(self.last < AclKey::OPEN.0, "ACL keys exhausted");
         let key = AclKey(self.last);
         self.insert(key, acl.into(), 1);
         key
     }
 
-    /// One more node uses the list.
+    /// Increments an ACL's reference count.
     pub(crate) fn acquire_key(&mut self, key: AclKey) {
         if key != AclKey::OPEN {
-            self.lists.get_mut(&key).expect("a list in use is kept").uses += 1;
+            self.lists.get_mut(&key).expect("referenced ACL is cached").uses += 1;
         }
     }
 
-    /// One node less uses the list.
+    /// Decrements an ACL's reference count, and removes the ACL at zero.
     pub(crate) fn release(&mut self, key: AclKey) {
         if key == AclKey::OPEN {
             return;
         }
-        let list = self.lists.get_mut(&key).expect("a list in use is kept");
+        let list = self.lists.get_mut(&key).expect("referenced ACL is cached");
         list.uses -= 1;
         if list.uses == 0 {
             self.remove(key);
         }
     }
 
-    /// Removes the lists that came with a snapshot and that none of its nodes uses.
+    /// Removes ACLs that were restored from a snapshot but are not referenced by any node.
     pub(crate) fn remove_unused(&mut self) {
         let unused: Vec<AclKey> = self.lists.iter().filter(|(_, list)| list.uses == 0).map(|(&key, _)| key).collect();
         for key in unused {
@@ -103,7 +102,7 @@ impl Acls {
         }
     }
 
-    /// A list as a snapshot names it. `None` if the number is taken.
+    /// Inserts an ACL from a snapshot. Returns `None` if the key is taken.
     pub(crate) fn restore(&mut self, key: AclKey, acl: Vec<Acl>) -> Option<()> {
         if self.lists.contains_key(&key) || key == AclKey::OPEN {
             return None;
@@ -113,7 +112,7 @@ impl Acls {
         Some(())
     }
 
-    /// The highest number so far.
+    /// The highest key assigned so far.
     pub(crate) fn last(&self) -> AclKey {
         AclKey(self.last)
     }
@@ -122,19 +121,19 @@ impl Acls {
         self.lists.len()
     }
 
-    /// All lists, in order.
+    /// All ACLs, sorted by key.
     pub(crate) fn to_vec(&self) -> Vec<(AclKey, Arc<[Acl]>)> {
         self.lists.iter().map(|(&key, list)| (key, list.acl.clone())).collect()
     }
 
     fn insert(&mut self, key: AclKey, acl: Arc<[Acl]>, uses: u32) {
-        // Snapshots of Java may hold a list twice: the later one is found from then on.
+        // Java snapshots may contain duplicate ACLs. Lookups return the later key.
         self.keys.insert(acl.clone(), key);
         self.lists.insert(key, SharedAcl { acl, uses });
     }
 
     fn remove(&mut self, key: AclKey) {
-        let list = self.lists.remove(&key).expect("a list in use is kept");
+        let list = self.lists.remove(&key).expect("referenced ACL is cached");
         if self.keys.get(&list.acl) == Some(&key) {
             self.keys.remove(&list.acl);
         }
@@ -155,6 +154,6 @@ mod tests {
         assert_eq!(acls.get(key)[..], reading()[..]);
         acls.release(key);
         assert_eq!(acls.len(), 0);
-        assert!(acls.acquire(reading()) > key, "numbers are never used twice");
+        assert!(acls.acquire(reading()) > key, "keys are never reused");
     }
 }

@@ -1,8 +1,8 @@
 //! Applies transactions to the tree (Java: `DataTree.processTxn`).
 //!
-//! Every rule holds up when it is applied again: a fuzzy snapshot is made while the tree changes, and the transactions since it was begun
-//! are applied to what came out. So versions are set rather than counted, a parent's numbers only grow, and a node that is already
-//! there, or already gone, is no fault.
+//! Applying must be idempotent: a fuzzy snapshot is taken while the tree changes, and all transactions since its start are
+//! replayed on top of it. Versions are therefore assigned rather than incremented, a parent's cversion and pzxid only increase,
+//! and existing or missing nodes are tolerated.
 
 use crate::digest;
 use crate::nodes::{Node, NodeSlot};
@@ -50,17 +50,17 @@ impl Tree {
                 Ok(OpResponse::Created { path, stat })
             }
             Change::Delete { path } => self.delete(header, &path, events).map(|()| OpResponse::Deleted),
-            // The client that changed the list of servers gets the new list.
+            // The reply to a reconfig contains the new membership.
             Change::SetData { path, data, version } if kind == TxnOpCode::RECONFIG => {
                 let stat = self.set_data(header, &path, data.clone(), version, events)?;
                 Ok(OpResponse::Data { data, stat })
             }
             Change::SetData { path, data, version } => self.set_data(header, &path, data, version, events).map(OpResponse::Stat),
             Change::SetAcl { path, acl, version } => self.set_acl(&path, acl, version).map(OpResponse::Stat),
-            // Whether it holds was decided when it was prepared.
+            // The version was checked during prepare.
             Change::Check { .. } => Ok(OpResponse::Deleted),
             Change::Error { code } => Err(ErrorCode::from_number(code).unwrap_or(ErrorCode::SystemError)),
-            // A multi cannot contain another: the leader refuses it, and so does the log's decoder.
+            // Both the leader and the log decoder reject nested multis.
             Change::Multi(_) => Err(ErrorCode::MarshallingError),
         }
     }
@@ -68,12 +68,12 @@ impl Tree {
     fn apply_multi(&mut self, header: &Header, changes: Vec<(TxnOpCode, Change)>, events: &mut Vec<Event>) -> Response {
         let code = |change: &Change| if let Change::Error { code } = change { Some(*code) } else { None };
         if let Some(failed) = changes.iter().position(|(_, change)| code(change).is_some()) {
-            // One failed: none was done, whatever the log says of those before it.
+            // If any operation failed, none is applied, even though the log contains the earlier ones.
             let outcome = |(at, (_, change)): (usize, &(TxnOpCode, Change))| MultiOpResult::Failed {
                 code: code(change).unwrap_or(if at < failed { 0 } else { ErrorCode::RuntimeInconsistency.number() }),
             };
             let answers: Vec<MultiOpResult> = changes.iter().enumerate().map(outcome).collect();
-            // That is not the operation's failure but the connection's (Java: `FinalRequestProcessor`).
+            // SessionMoved is a connection error, not an operation error (Java: `FinalRequestProcessor`).
             let moved = MultiOpResult::Failed { code: ErrorCode::SessionMoved.number() };
             return if answers.contains(&moved) { Err(ErrorCode::SessionMoved) } else { Ok(OpResponse::Multi(answers)) };
         }
@@ -82,7 +82,7 @@ impl Tree {
             let outcome = self.apply_change(header, kind, change, events);
             answers.push(match outcome {
                 Ok(answer) => MultiOpResult::Done { kind: result_kind(kind), answer },
-                // Only when a transaction is applied once more: nobody waits for the answer.
+                // This happens only during replay, when no client is waiting for the response.
                 Err(code) => MultiOpResult::Failed { code: code.number() },
             });
         }
@@ -93,8 +93,8 @@ impl Tree {
         let NewNode { path, data, acl, owner, parent_cversion } = creation;
         let zxid = header.position.zxid() as i64;
         let parent = self.parent_of(&path).ok_or(ErrorCode::NoNode)?;
-        // The child may be gone again from a tree that is replayed, and the parent's numbers then tell more than this transaction
-        // does. (Java sees to that for a node that is still there only if it was made by `create`.)
+        // During replay the child may have been deleted again, and the parent's Stat is then newer than this transaction. (If the
+        // node still exists, Java updates the parent only for a plain `create`.)
         self.renumber(parent, |parent| {
             let cversion = if parent_cversion == -1 { parent.cversion.wrapping_add(1) } else { parent_cversion };
             if cversion > parent.cversion {
@@ -109,8 +109,8 @@ impl Tree {
         let numbers = digest::StoredStat::created(zxid, header.time, owner, digest::content(&path, bytes));
         let path: Arc<str> = path.into();
         let slot = self.attach(Node::new(path.clone(), data.as_deref(), numbers, acl), parent);
-        // Take the Stat first: the quota usage counted below may be written into this very node. The client gets the Stat of the node as it
-        // created it (Java: `DataTree.createNode`).
+        // Take the Stat first, because the quota update below may write to this same node. The client must get the Stat as of
+        // creation (Java: `DataTree.createNode`).
         let stat = self.stat_of(slot);
         if let Some(subject) = quota::limited(&path) {
             self.quotas.insert(subject);
@@ -127,12 +127,13 @@ impl Tree {
 
     fn delete(&mut self, header: &Header, path: &str, events: &mut Vec<Event>) -> Result<(), ErrorCode> {
         if path::is_special(path) {
-            // The leader refuses this too. The sender of this transaction means other nodes by these paths.
+            // The leader also rejects this. On the server that sent the transaction, these paths refer to different nodes.
             return Err(ErrorCode::BadArguments);
         }
         let zxid = header.position.zxid() as i64;
         let parent = self.parent_of(path).ok_or(ErrorCode::NoNode)?;
-        // The parent's cversion counts creations only. Its pzxid may be that of a later child already, or of one that went with this.
+        // The parent's cversion counts only creations. Its pzxid may already come from a later child, or from a sibling deleted
+        // in this transaction.
         if self.nodes.get(parent).numbers.pzxid < zxid {
             self.renumber(parent, |parent| parent.pzxid = zxid);
         }
@@ -150,8 +151,8 @@ impl Tree {
         Ok(())
     }
 
-    /// A node that is deleted has children only in a tree that is replayed: they, like the node itself, were made by transactions
-    /// that are still to come, and will be made again.
+    /// Removes a subtree. A deleted node has children only during replay. They, and the node itself, were created by later
+    /// transactions, which will recreate them.
     fn detach_all(&mut self, top: NodeSlot) {
         let mut slot = top;
         loop {
@@ -163,7 +164,7 @@ impl Tree {
             }
             let path = self.nodes.get(slot).path.clone();
             self.detach(slot);
-            slot = self.parent_of(&path).expect("a node's parent is there");
+            slot = self.parent_of(&path).expect("parent exists");
         }
     }
 
@@ -191,11 +192,11 @@ impl Tree {
         Ok(stat)
     }
 
-    /// Replaces a node's data; by how many bytes it grew.
+    /// Replaces a node's data. Returns its path and the change in size.
     pub(crate) fn put_data(&mut self, slot: NodeSlot, data: Option<&[u8]>) -> (Arc<str>, i64) {
         let node = self.nodes.get_mut(slot);
         let before = node.data_length();
-        // Its own memory: see `Node::new`.
+        // Copy the data: see `Node::new`.
         node.data = data.map(Bytes::copy_from_slice);
         let after = node.data_length();
         self.data_size = self.data_size - before as u64 + after as u64;
@@ -211,7 +212,7 @@ impl Tree {
         Ok(self.stat_of(slot))
     }
 
-    /// First what the leader knew of, then whatever else the session owns (Java: `DataTree.killSession`).
+    /// Deletes the listed ephemeral nodes, then any others that the session owns (Java: `DataTree.killSession`).
     fn close_session(&mut self, header: &Header, paths: Vec<String>, events: &mut Vec<Event>) {
         let owned = self.ephemerals.remove(&header.session).unwrap_or_default();
         for path in paths {
@@ -232,7 +233,7 @@ impl Tree {
         events.push(Event::SessionClosed(header.session));
     }
 
-    /// Counts what a change at `path` means to the quota above it (Java: `DataTree.updateQuotaStat`). No version changes with it.
+    /// Updates the usage of the quota that covers `path`, without changing any version (Java: `DataTree.updateQuotaStat`).
     fn charge(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(stats) = self.quotas.of(path).map(quota::stats_of) else { return };
         let Some(slot) = self.nodes.find(&stats) else { return };
@@ -240,7 +241,7 @@ impl Tree {
         self.put_data(slot, Some(usage.to_string().as_bytes()));
     }
 
-    /// Looks how much is below `subject`, and writes it down (Java: `DataTree.updateQuotaForPath`).
+    /// Recomputes and stores the usage of the subtree at `quota_path` (Java: `DataTree.updateQuotaForPath`).
     pub(crate) fn measure(&mut self, subject: &str) {
         let Some(slot) = self.nodes.find(&quota::stats_of(subject)) else { return };
         let (mut count, mut bytes) = (0, 0);
@@ -254,8 +255,8 @@ impl Tree {
     }
 }
 
-/// The number by which the result of one operation of a multi is known: whatever creates with a Stat says `create2`, whatever deletes
-/// says `delete` (Java: `OpResult`).
+/// The opcode of a multi result. Every create that returns a Stat is reported as `create2`, and every delete as `delete` (Java:
+/// `OpResult`).
 fn result_kind(kind: TxnOpCode) -> i32 {
     match kind {
         TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL => TxnOpCode::CREATE2.0,

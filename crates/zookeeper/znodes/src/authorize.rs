@@ -1,4 +1,4 @@
-//! Permission checks, and validation of new access lists.
+//! Permission checks and ACL validation.
 
 use crate::{Acl, ErrorCode, Id, Permissions, Settings, sizes};
 use alloc::collections::BTreeSet;
@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::net::Ipv6Addr;
 
 impl Settings {
-    /// Whether a client with the identities `ids` has any of the permissions `wanted` on a node with this access list (Java:
+    /// Whether `acl` grants any of the `wanted` permissions to a client with the identities `ids` (Java:
     /// `ZooKeeperServer.checkACL`).
     pub fn allows(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> bool {
         if self.skip_acl || acl.is_empty() || ids.iter().any(|id| id.scheme == "super") {
@@ -19,13 +19,13 @@ impl Settings {
         })
     }
 
-    /// [`allows`](Settings::allows), as an error.
+    /// Like [`allows`](Settings::allows), but returns `NoAuth` on denial.
     pub(crate) fn permit(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> Result<(), ErrorCode> {
         if self.allows(acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
     }
 
-    /// The access list that is set when a client with the identities `ids` asks for `acl`: without duplicates, and with `auth` expanded
-    /// (Java: `PrepRequestProcessor.fixupACL`).
+    /// Validates a requested ACL, removes duplicates, and expands `auth` to the authenticated identities in `ids` (Java:
+    /// `PrepRequestProcessor.fixupACL`).
     pub(crate) fn fix(&self, acl: Vec<Acl>, ids: &[Id]) -> Result<Vec<Acl>, ErrorCode> {
         if acl.is_empty() {
             return Err(ErrorCode::InvalidAcl);
@@ -41,7 +41,7 @@ impl Settings {
                 if proven.is_empty() {
                     return Err(ErrorCode::InvalidAcl);
                 }
-                // A small list may be long when it is spelled out. Longer than any transaction it is not even made.
+                // Expansion can make a small ACL very large. Stop before it exceeds the transaction size limit.
                 spelled_bytes += proven_bytes;
                 if spelled_bytes > self.txn_bytes_max {
                     return Err(ErrorCode::MarshallingError);
@@ -70,7 +70,8 @@ impl Settings {
         scheme == "ip" || self.proves(scheme)
     }
 
-    /// Whether an id of this scheme was proven: an address was not (Java: `AuthenticationProvider.isAuthenticated`).
+    /// Whether identities in this scheme are authenticated. An `ip` identity is not (Java:
+    /// `AuthenticationProvider.isAuthenticated`).
     fn proves(&self, scheme: &str) -> bool {
         match scheme {
             "digest" => self.schemes.digest,
@@ -94,7 +95,7 @@ fn is_anyone(id: &Id) -> bool {
     id.scheme == "world" && id.id == "anyone"
 }
 
-/// Whether a scheme allows such an id in a list.
+/// Whether the id is well-formed for its scheme.
 fn is_valid(id: &Id) -> bool {
     match id.scheme.as_str() {
         "ip" => network(&id.id).is_some(),
@@ -105,7 +106,7 @@ fn is_valid(id: &Id) -> bool {
     }
 }
 
-/// `user:digest`: Java splits at the colons, and forgets empty parts at the end.
+/// Checks for `user:digest`. Java splits on colons and drops trailing empty parts.
 fn is_digest(id: &str) -> bool {
     id.trim_end_matches(':').split(':').count() == 2
 }
@@ -116,8 +117,8 @@ fn is_principal(id: &str) -> bool {
     !realm.contains(['@', '/']) && name.matches('/').count() <= 1
 }
 
-/// A network, `a.b.c.d`, `a::b` or either with `/bits`, and how many of its bits count (Java: `IPAuthenticationProvider`, which knows IPv6
-/// since 3.9.4).
+/// Parses `a.b.c.d` or `a::b`, with an optional `/bits`, into an address and a prefix length (Java: `IPAuthenticationProvider`,
+/// which supports IPv6 since 3.9.4).
 fn network(text: &str) -> Option<(Address, u32)> {
     let (address, bits) = match text.split_once('/') {
         Some((address, bits)) => (address, Some(bits.parse::<u32>().ok()?)),

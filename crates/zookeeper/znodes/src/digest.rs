@@ -1,14 +1,14 @@
-//! A node's contribution to the digest of the whole tree.
+//! A node's contribution to the tree digest.
 //!
-//! The digest of a tree is the wrapping sum of its nodes' (Java: `AdHash`), and that of a node is the CRC-32 of (Java:
-//! `DigestCalculator`, version 2)
+//! The tree digest is the wrapping sum of the node digests (Java: `AdHash`). A node digest is the CRC-32 of these fields (Java:
+//! `DigestCalculator`, version 2):
 //!
 //! ```text
 //!   path ("" for the root)   data   czxid mzxid pzxid ctime mtime (8 bytes each)   version cversion aversion (4 each)   owner (8)
-//!   └────────── content, kept ────┘ └────────────────── 60 bytes, computed whenever they change ───────────────────────────────┘
+//!   └──── content, CRC cached ────┘ └─────────────────────────── 60 bytes, rehashed on every change ────────────────────────────┘
 //! ```
 //!
-//! What is below /zookeeper does not count: servers change quotas on their own.
+//! Nodes under /zookeeper are excluded, because each server updates quota usage locally.
 
 use crate::path::ZOOKEEPER;
 use crc32fast::Hasher;
@@ -23,7 +23,7 @@ pub(crate) struct StoredStat {
     pub(crate) mtime: i64,
     pub(crate) owner: i64,
     pub(crate) version: i32,
-    /// How many children were created so far.
+    /// Number of children ever created.
     pub(crate) cversion: i32,
     pub(crate) aversion: i32,
     /// The CRC-32 of path and data.
@@ -31,12 +31,12 @@ pub(crate) struct StoredStat {
 }
 
 impl StoredStat {
-    /// Those of a node that is created by transaction `zxid` at `time`.
+    /// The Stat of a node created by transaction `zxid` at `time`.
     pub(crate) fn created(zxid: i64, time: i64, owner: i64, content: u32) -> StoredStat {
         StoredStat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, owner, content, ..StoredStat::default() }
     }
 
-    /// The node's share in the digest of the tree.
+    /// The node's contribution to the tree digest.
     pub(crate) fn digest(&self) -> u64 {
         let mut bytes = [0; 60];
         for (at, long) in [self.czxid, self.mzxid, self.pzxid, self.ctime, self.mtime].into_iter().enumerate() {
@@ -60,7 +60,7 @@ pub(crate) fn content(path: &str, data: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Whether the node at `path` counts.
+/// Whether the node at `path` is included in the tree digest.
 pub(crate) fn counts(path: &str) -> bool {
     !path.strip_prefix(ZOOKEEPER).is_some_and(|rest| rest.starts_with('/'))
 }

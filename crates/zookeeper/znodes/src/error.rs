@@ -1,9 +1,9 @@
 //! ZooKeeper's error codes.
 
-/// Why an operation was refused, with the wire's number.
+/// The reason that an operation failed. The discriminant is the wire code.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[repr(i32)]
-#[expect(missing_docs, reason = "the names are ZooKeeper's own (KeeperException.Code)")]
+#[expect(missing_docs, reason = "names mirror KeeperException.Code")]
 pub enum ErrorCode {
     SystemError = -1,
     RuntimeInconsistency = -2,
@@ -39,7 +39,7 @@ pub enum ErrorCode {
 }
 
 impl ErrorCode {
-    /// Every code, in the wire's order.
+    /// All codes, in descending numeric order.
     pub const ALL: [ErrorCode; 31] = [
         ErrorCode::SystemError,
         ErrorCode::RuntimeInconsistency,
@@ -74,12 +74,12 @@ impl ErrorCode {
         ErrorCode::ThrottledOp,
     ];
 
-    /// The wire's number.
+    /// The wire code.
     pub fn number(self) -> i32 {
         self as i32
     }
 
-    /// The code with this number.
+    /// Looks up an error by its wire code.
     pub fn from_number(number: i32) -> Option<ErrorCode> {
         ErrorCode::ALL.into_iter().find(|code| code.number() == number)
     }

@@ -6,33 +6,32 @@ use alloc::sync::Arc;
 /// An event caused by a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
-    /// A node changed. (What its parent's watchers hear follows from it.)
+    /// A node changed. Events for the parent's watchers are derived from this.
     Node {
-        /// Which.
+        /// The node's path.
         path: Arc<str>,
-        /// How.
+        /// The kind of change.
         what: NodeEventKind,
-        /// Its access list as it is, or was when it was deleted: watchers who may not read the node hear nothing.
+        /// The node's ACL, or its last ACL if it was deleted. Watchers without read permission are not notified.
         acl: Arc<[Acl]>,
-        /// Its parent's, which decides who hears that the parent's children changed. Empty for `DataChanged`.
+        /// The parent's ACL, which controls delivery of the children-changed event. Empty for `DataChanged`.
         parent_acl: Arc<[Acl]>,
     },
-    /// A session ended. The server that serves it disconnects its client.
+    /// A session ended. Its server disconnects the client.
     SessionClosed(i64),
 }
 
 /// How a node changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum NodeEventKind {
-    /// It is there.
+    /// The node was created.
     Created,
-    /// It is gone.
+    /// The node was deleted.
     Deleted,
-    /// Its data was set.
+    /// The node's data was set.
     DataChanged,
 }
 
-/// So that a sentence can be made of it.
 impl core::fmt::Display for Event {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {

@@ -1,22 +1,22 @@
-//! ZooKeeper's tree, sessions, ACLs, watches and quotas, as a state machine without IO.
+//! ZooKeeper's tree, sessions, ACLs, watches and quotas, as a state machine without I/O.
 //!
-//! [`Tree`] is what every server of an ensemble keeps alike. On the leader it also turns requests into transactions:
+//! [`Tree`] is the state replicated on every server of an ensemble. On the leader it also turns requests into transactions:
 //!
 //! ```text
 //!   ClientWriteRequest ──▶ prepare.rs ──▶ Txn ──▶ the log ──▶ apply.rs ──▶ Response, Events
 //!                           │    ▲                               │    │
 //!                           ▼    │                               ▼    └──▶ Watches::fire
 //!                tracker.rs   pending.rs                      nodes.rs ◀── read.rs ◀── Query
-//!                (sessions)   (what is prepared and not applied)  │
+//!                (sessions)   (prepared but unapplied changes)    │
 //!                                                                 ▼
 //!                                                    snapshot.rs, restore.rs
 //! ```
 //!
-//! It must be indistinguishable from Apache ZooKeeper 3.9's tree: the numbers in a Stat, the order in which a request is found wrong, the
-//! digest of the tree. Where a rule acts, its Java class is named.
+//! The tree must be indistinguishable from Apache ZooKeeper 3.9's, including Stat fields, the order of validation errors, and the
+//! tree digest. Each rule cites the corresponding Java class.
 //!
-//! [`Watches`] are not replicated: each server keeps those of its own clients, and feeds them the events of the transactions that it
-//! applies.
+//! [`Watches`] are not replicated. Each server tracks its own clients' watches, and fires them with the events of the
+//! transactions that it applies.
 
 #![no_std]
 #![forbid(unsafe_code)]

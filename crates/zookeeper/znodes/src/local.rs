@@ -1,15 +1,15 @@
-//! Sessions that only one server knows (`localSessionsEnabled`). A server does not tell its leader of a client that merely reads
-//! and writes, and still forwards its writes. Before the client gets an ephemeral node, a createSession comes.
+//! The leader's handling of local sessions (`localSessionsEnabled`). A server forwards their writes without registering the
+//! sessions with the leader. It sends createSession before a client's first ephemeral node.
 
 use crate::Tree;
 use alloc::collections::{BTreeSet, VecDeque};
 use consensus::NodeId;
 
-/// Far more sessions than end in the time that a follower may lag behind.
+/// Number of closed sessions to remember. Far more than can close during a follower's maximum lag.
 const KEPT: usize = 100_000;
 
-/// The most recently ended global sessions. A follower that does not know yet that one has ended may still forward its client's requests.
-/// Those must not be mistaken for requests of a local session. (Java's leader does mistake them.)
+/// Recently closed global sessions. A lagging follower may still forward their requests, which must not be mistaken for those of
+/// a local session. (A Java leader does make this mistake.)
 #[derive(Debug, Default)]
 pub(crate) struct EndedSessions {
     sessions: BTreeSet<i64>,
@@ -22,19 +22,21 @@ impl EndedSessions {
             self.order.push_back(session);
         }
         if self.order.len() > KEPT {
-            let oldest = self.order.pop_front().expect("there are many");
+            let oldest = self.order.pop_front().expect("queue is not empty");
             self.sessions.remove(&oldest);
         }
     }
 }
 
 impl Tree {
-    /// Whether the server `from` may know this session, of which this leader knows nothing (Java: `LeaderSessionTracker.checkSession`).
+    /// Whether a session unknown to the leader could be a local session of server `from` (Java:
+    /// `LeaderSessionTracker.checkSession`).
     pub(crate) fn may_be_local(&mut self, session: i64, from: NodeId) -> bool {
         if !self.settings.local_sessions {
             return false;
         }
-        // The highest byte of a session's id is the lowest of its server's. No other server has a local session of this one's.
+        // The top byte of a session id is the low byte of its server's id. A session created here cannot be local to another
+        // server.
         let me = self.settings.me;
         let is_elsewhere = from != me && (session as u64 >> 56) == me.0 & 0xff;
         let leading = self.leading();

@@ -36,7 +36,7 @@ impl StateMachine for Tree {
 
     fn apply(&mut self, position: Position, command: Txn, events: &mut Vec<Event>) -> Response {
         assert!(position > self.applied, "applied {position} after {}", self.applied);
-        assert_eq!(command.header.position, position, "a transaction stands where it says");
+        assert_eq!(command.header.position, position, "transaction header must match its log position");
         let told = command.digest.filter(|digest| digest.version == TreeDigest::VERSION).map(|digest| digest.value);
         let response = self.apply_txn(command, events);
         self.advance(position, told);
@@ -56,8 +56,8 @@ impl StateMachine for Tree {
         self.answer(&query)
     }
 
-    /// Every session gets its full time-out again, and is owned by the first server that sends a request for it (Java:
-    /// `LeaderSessionTracker`'s constructor).
+    /// Restarts every session's timeout. The first server to send a request for a session becomes its owner (Java: the
+    /// `LeaderSessionTracker` constructor).
     fn lead(&mut self, now: Instant) {
         self.now = now;
         self.outlook.clear();
@@ -65,9 +65,8 @@ impl StateMachine for Tree {
         for (&id, &timeout) in &self.sessions {
             tracker.track(now, id, timeout);
         }
-        // Ephemeral nodes without a session come out of snapshots that Java made. Java deletes them at start-up behind the log's
-        // back (`ZooKeeperServer.loadData`); here their session ends like any other. What may be the mark of nodes with a time to live
-        // is no such session.
+        // Java snapshots can contain ephemeral nodes without a session. Java deletes them at startup, bypassing the log
+        // (`ZooKeeperServer.loadData`); here their session expires normally. Skip ids that could be TTL markers.
         for &id in self.ephemerals.keys().filter(|&id| !self.sessions.contains_key(id) && !may_be_a_mark(*id)) {
             tracker.track(now, id, 0);
         }
@@ -92,7 +91,7 @@ impl StateMachine for Tree {
             SessionNote::Revalidate { session, timeout } => {
                 let valid = tracker.touch(now, session, timeout);
                 if valid {
-                    tracker.set_owner(session, from).expect("a session that could be touched lives");
+                    tracker.set_owner(session, from).expect("touched session is live");
                 }
                 Some(SessionNote::Revalidated { session, valid })
             }
@@ -147,18 +146,18 @@ impl Tree {
         }
     }
 
-    /// A request of the leader's own. Its number is one that no client gives its requests, so that none is taken for another.
+    /// Builds a leader-initiated request. Its cxid is from a range that clients do not use, so the two cannot collide.
     fn own_request(&mut self, session: i64, op: WriteOp) -> ClientWriteRequest {
         self.own_requests = self.own_requests.wrapping_add(1);
         ClientWriteRequest { session, cxid: i32::MIN | (self.own_requests & i32::MAX), ids: Vec::new(), op }
     }
 
-    /// What a leader keeps: begun now if nobody said that this member leads.
+    /// Returns the leader-only state, initializing it if `lead` has not been called.
     pub(crate) fn leading(&mut self) -> &mut LeaderExpiryState {
         if self.leading.is_none() {
             self.lead(self.now);
         }
-        self.leading.as_mut().expect("just begun")
+        self.leading.as_mut().expect("leader state was just initialized")
     }
 }
 

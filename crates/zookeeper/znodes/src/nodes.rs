@@ -1,4 +1,4 @@
-//! The nodes: slots in pages, found by path, linked into a tree.
+//! Node storage: paged slots, indexed by path and linked into a tree.
 //!
 //! ```text
 //!   index: path ──▶ slot          page 0            page 1
@@ -7,9 +7,9 @@
 //!                              └───┴───┴───┘     └───┴───┴───┘
 //! ```
 //!
-//! A node costs one slot, its path, its data, and 8 bytes in the index; no node moves when the tree grows. Children are linked, the newest
-//! first, so that adding and removing one takes the same time however many there are. Each node knows how many are below it: counting them
-//! on request would take as long as the tree is large.
+//! A node costs one slot, its path, its data, and 8 bytes in the index. Nodes never move when the tree grows. Children form a
+//! linked list, newest first, so linking and unlinking take constant time. Each node caches its descendant count, which would
+//! otherwise take linear time to compute.
 
 use crate::acls::AclKey;
 use crate::digest::StoredStat;
@@ -26,12 +26,10 @@ use hashbrown::HashTable;
 /// The index of a node. It is stable for as long as the node exists.
 pub(crate) type NodeSlot = u32;
 
-/// No node.
+/// The null link.
 const NONE: NodeSlot = NodeSlot::MAX;
-/// Every tree has one.
 pub(crate) const ROOT: NodeSlot = 0;
 
-/// A node.
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) path: Arc<str>,
@@ -39,7 +37,6 @@ pub(crate) struct Node {
     pub(crate) numbers: StoredStat,
     pub(crate) acl: AclKey,
     children: u32,
-    /// Children, their children and so on.
     descendants: u32,
     parent: NodeSlot,
     first_child: NodeSlot,
@@ -49,7 +46,7 @@ pub(crate) struct Node {
     is_shared: Flag,
 }
 
-/// Only the tree's thread uses it. It is atomic so that `Node` is `Sync`, for a snapshot's thread.
+/// Used only by the tree's thread. It is atomic so that `Node` is `Sync`, which the snapshot thread requires.
 #[derive(Default)]
 struct Flag(AtomicBool);
 
@@ -60,8 +57,7 @@ impl Clone for Flag {
 }
 
 impl Node {
-    /// A node that is not yet in the tree. Its data gets memory of its own: it often comes as a piece of something larger, which it
-    /// would keep alive.
+    /// Creates an unlinked node. The data is copied, because it is often a slice that would keep a larger buffer alive.
     pub(crate) fn new(path: Arc<str>, data: Option<&[u8]>, numbers: StoredStat, acl: AclKey) -> Node {
         let data = data.map(Bytes::copy_from_slice);
         let (parent, first_child, next, previous) = (NONE, NONE, NONE, NONE);
@@ -99,13 +95,13 @@ pub(crate) struct Nodes {
     index: HashTable<IndexEntry>,
     hasher: FixedState,
     free: Vec<NodeSlot>,
-    /// The path of slots that hold nothing.
+    /// Placeholder path for free slots.
     vacant: Arc<str>,
-    /// Nodes that have changed since they were shared. `None` until the caller first asks for them.
+    /// Paths of nodes that changed after being shared. `None` until the first `take_outdated`.
     outdated: RefCell<Option<Vec<Arc<str>>>>,
 }
 
-/// The index entry that maps a path to its node's slot. The hash is kept so that the index can grow without looking at the nodes.
+/// Maps a path to its slot. The hash is stored so that the index can grow without accessing the nodes.
 struct IndexEntry {
     hash: u32,
     slot: NodeSlot,
@@ -116,7 +112,7 @@ fn spread(hash: u32) -> u64 {
 }
 
 impl Nodes {
-    /// A tree of nothing but this root.
+    /// Creates a tree that contains only `root`.
     pub(crate) fn new(seed: u64, root: Node) -> Nodes {
         let mut nodes = Nodes {
             slots: Slots::new(),
@@ -126,18 +122,17 @@ impl Nodes {
             vacant: "".into(),
             outdated: RefCell::default(),
         };
-        assert_eq!(&*root.path, "/", "the root's path");
+        assert_eq!(&*root.path, "/", "root path must be /");
         let slot = nodes.insert(root, NONE);
-        assert_eq!(slot, ROOT, "the root comes first");
+        assert_eq!(slot, ROOT, "root must occupy the first slot");
         nodes
     }
 
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.index.len()
     }
 
-    /// The node at `path`. The root has two names (Java: `DataTree`, "rather than fight it, let root have an alias").
+    /// Looks up a node. The empty path is also the root (Java: `DataTree`, "rather than fight it, let root have an alias").
     pub(crate) fn find(&self, path: &str) -> Option<NodeSlot> {
         if path.is_empty() {
             return Some(ROOT);
@@ -150,7 +145,7 @@ impl Nodes {
         self.slots.get(slot as usize)
     }
 
-    /// Every change that a client could see goes through here, so no copy of a node is forgotten.
+    /// All client-visible changes go through this method, which invalidates shared copies.
     pub(crate) fn get_mut(&mut self, slot: NodeSlot) -> &mut Node {
         let node = self.slots.get_mut(slot as usize);
         if core::mem::take(node.is_shared.0.get_mut())
@@ -161,12 +156,12 @@ impl Nodes {
         node
     }
 
-    /// A node, to change what no copy holds: its siblings and how many are below it.
+    /// Mutable access without invalidation, for fields that shared copies omit: sibling links and the descendant count.
     fn links_mut(&mut self, slot: NodeSlot) -> &mut Node {
         self.slots.get_mut(slot as usize)
     }
 
-    /// A node of which a copy is made.
+    /// Returns a node and marks it as shared.
     pub(crate) fn share(&self, slot: NodeSlot) -> &Node {
         let node = self.get(slot);
         node.is_shared.0.store(true, Ordering::Relaxed);
@@ -178,7 +173,7 @@ impl Nodes {
         self.outdated.replace(Some(Vec::new()))
     }
 
-    /// Adds a node, whose path must be free, as the first child of `parent`.
+    /// Inserts a node as the first child of `parent`. Its path must not exist yet.
     pub(crate) fn insert(&mut self, mut node: Node, parent: NodeSlot) -> NodeSlot {
         let hash = self.hash(&node.path);
         node.parent = parent;
@@ -200,7 +195,7 @@ impl Nodes {
         slot
     }
 
-    /// Takes a node without children out of the tree.
+    /// Removes a leaf node.
     pub(crate) fn remove(&mut self, slot: NodeSlot) {
         let vacant = self.vacant.clone();
         let node = self.get_mut(slot);
@@ -226,18 +221,17 @@ impl Nodes {
         self.free.push(slot);
     }
 
-    /// The children of a node, the newest first.
+    /// Iterates over a node's children, newest first.
     pub(crate) fn children(&self, slot: NodeSlot) -> impl Iterator<Item = &Node> {
         let first = self.get(slot).first_child;
         core::iter::successors(self.link(first), |node| self.link(node.next))
     }
 
-    /// The first child's slot.
     pub(crate) fn first_child(&self, slot: NodeSlot) -> Option<NodeSlot> {
         Some(self.get(slot).first_child).filter(|&slot| slot != NONE)
     }
 
-    /// A node and all below it, parents first.
+    /// Iterates over a subtree in pre-order.
     pub(crate) fn below(&self, top: NodeSlot) -> impl Iterator<Item = &Node> {
         let mut at = Some(top);
         core::iter::from_fn(move || {
@@ -247,12 +241,12 @@ impl Nodes {
         })
     }
 
-    /// The nodes as they are now. Later changes do not show in it.
+    /// Returns a copy-on-write snapshot of the nodes.
     pub(crate) fn freeze(&self) -> Slots<Node> {
         self.slots.clone()
     }
 
-    /// Something came or went below `slot`, and so below all above it. Those are no more than its path has parts.
+    /// Updates the descendant counts of `slot` and its ancestors, in O(depth).
     fn count_above(&mut self, mut slot: NodeSlot, change: impl Fn(&mut u32)) {
         while slot != NONE {
             let node = self.links_mut(slot);
@@ -272,14 +266,15 @@ impl Nodes {
     fn take_slot(&mut self, node: Node) -> NodeSlot {
         let vacant = || Node::new(self.vacant.clone(), None, StoredStat::default(), AclKey::OPEN);
         let slot = self.free.pop().unwrap_or_else(|| NodeSlot::try_from(self.slots.grow(vacant)).unwrap_or(NONE));
-        assert!(slot != NONE, "more nodes than there are slots");
+        assert!(slot != NONE, "node slots exhausted");
         *self.get_mut(slot) = node;
         slot
     }
 }
 
 impl Slots<Node> {
-    /// Where a walk through `top` and all below it goes from `slot`. Its children are left out unless `enter`.
+    /// Returns the successor of `slot` in a pre-order traversal of the subtree at `top`. Skips the children of `slot` unless
+    /// `descend` is set.
     pub(crate) fn after(&self, mut slot: NodeSlot, top: NodeSlot, enter: bool) -> Option<NodeSlot> {
         let node = self.get(slot as usize);
         if enter && node.first_child != NONE {
@@ -352,7 +347,7 @@ mod tests {
             }
             for node in nodes.below(ROOT) {
                 let slot = nodes.find(&node.path).unwrap();
-                assert_eq!(node.descendants() as usize, nodes.below(slot).count() - 1, "{} after {step}", node.path);
+                assert_eq!(node.descendants() as usize, nodes.below(slot).count() - 1, "{} after step {step}", node.path);
             }
         }
         assert!(nodes.len() > 100, "{}", nodes.len());

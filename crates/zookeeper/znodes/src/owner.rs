@@ -1,25 +1,25 @@
-//! The meaning of the field `ephemeralOwner` (Java: `EphemeralType`).
+//! The encoding of the `ephemeralOwner` field (Java: `EphemeralType`).
 //!
 //! ```text
-//!   0                      a plain node
+//!   0                      a persistent node
 //!   0x8000000000000000     a container
-//!   0xff0000 <40 bits>     a node with a time to live of so many milliseconds, where extended types are enabled
-//!   anything else          the session whose ephemeral node it is
+//!   0xff0000 <40 bits>     a TTL node, with the TTL in milliseconds (if extended types are enabled)
+//!   anything else          an ephemeral node: the id of the owning session
 //! ```
 
 use crate::TxnOpCode;
 use core::ops::RangeInclusive;
 
-/// What marks a container.
+/// Marker for container nodes.
 const CONTAINER: i64 = i64::MIN;
 const EXTENDED: u64 = 0xff00_0000_0000_0000;
 const RESERVED: u64 = 0x00ff_ff00_0000_0000;
-/// The longest time to live, in milliseconds.
+/// Maximum TTL in milliseconds.
 pub(crate) const TTL_MAX: i64 = 0x00ff_ffff_ffff;
 
-/// What marks nodes with a time to live. Where extended types are off, these look like sessions of a server 255.
+/// Markers for TTL nodes. Without extended types, they look like sessions of server 255.
 pub(crate) const TTL_MARKS: RangeInclusive<i64> = EXTENDED as i64 + 1..=EXTENDED as i64 + TTL_MAX;
-/// What marked them in 3.5.3, and looks like sessions of a server 128 (Java: `EphemeralTypeEmulate353`).
+/// TTL markers in 3.5.3, which look like sessions of server 128 (Java: `EphemeralTypeEmulate353`).
 const TTL_MARKS_353: RangeInclusive<i64> = CONTAINER + 1..=CONTAINER + TTL_MAX;
 
 /// Whether this session id could also be the marker of a TTL node. Closing such a session would delete all nodes with that marker. So it
@@ -31,18 +31,18 @@ pub(crate) fn may_be_a_mark(session: i64) -> bool {
 /// The owner of a node, decoded from `ephemeralOwner`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EphemeralOwner {
-    /// Nobody's: it stays.
+    /// A persistent node.
     Nobody,
-    /// This session's.
+    /// An ephemeral node owned by this session.
     Session(i64),
-    /// It goes with its last child.
+    /// A container, deleted after its last child.
     Container,
-    /// It goes when it has no children and was not changed for so many milliseconds.
+    /// A TTL node, deleted once it has no children and has been unmodified for this many milliseconds.
     Ttl(i64),
 }
 
 impl EphemeralOwner {
-    /// What the field says. Without extended types a time to live looks like a session.
+    /// Decodes the field. Without extended types, a TTL marker decodes as a session.
     pub fn of(field: i64, extended_types: bool) -> EphemeralOwner {
         let bits = field as u64;
         match field {
@@ -53,7 +53,7 @@ impl EphemeralOwner {
         }
     }
 
-    /// The field of a node that a transaction of this kind creates (Java: `DataTree.processTxn`).
+    /// Encodes the field for a node created by a transaction of this kind (Java: `DataTree.processTxn`).
     pub(crate) fn field(kind: TxnOpCode, session: i64, ephemeral: bool, ttl: Option<i64>) -> i64 {
         match kind {
             TxnOpCode::CREATE_CONTAINER => CONTAINER,
@@ -90,7 +90,7 @@ mod tests {
             may_be_a_mark(EphemeralOwner::field(TxnOpCode::CREATE_TTL, 7, false, Some(TTL_MAX)))
                 && may_be_a_mark(i64::MIN | year)
         );
-        // Of the servers 1, 128 and 255, each on a machine that has been up for a day.
+        // Sessions of servers 1, 128 and 255, each with one day of machine uptime.
         for session in [0x0100_0526_5c00_0000, 0x8000_0526_5c00_0000, 0xff00_0526_5c00_0000_u64] {
             assert!(!may_be_a_mark(session as i64), "{session:x}");
         }

@@ -1,13 +1,13 @@
-//! Paths.
+//! Znode path parsing and validation.
 
-/// The node that owns everything that ZooKeeper keeps for itself.
+/// Root of ZooKeeper's reserved subtree.
 pub(crate) const ZOOKEEPER: &str = "/zookeeper";
-/// Below it, quotas and what is used of them.
+/// Root of the quota limits and usage.
 pub(crate) const QUOTA: &str = "/zookeeper/quota";
 /// The ensemble's configuration.
 pub(crate) const CONFIG: &str = "/zookeeper/config";
 
-/// The path of the node above, or `None` above the root.
+/// Returns the parent path, or `None` for the root.
 pub(crate) fn parent(path: &str) -> Option<&str> {
     match path.rfind('/') {
         Some(0) if path.len() > 1 => Some("/"),
@@ -16,18 +16,18 @@ pub(crate) fn parent(path: &str) -> Option<&str> {
     }
 }
 
-/// The last part of a path.
+/// Returns the last path component.
 pub(crate) fn name(path: &str) -> &str {
     path.rfind('/').map_or(path, |slash| &path[slash + 1..])
 }
 
-/// Nodes that nobody may delete (Java: `DataTree.isSpecialPath`).
+/// Whether the node is reserved and cannot be deleted (Java: `DataTree.isSpecialPath`).
 pub(crate) fn is_special(path: &str) -> bool {
     matches!(path, "/" | ZOOKEEPER | QUOTA | CONFIG)
 }
 
-/// Whether a path may name a node (Java: `PathUtils.validatePath`): it begins with a slash and does not end with one; no part is
-/// empty, `.` or `..`; no character is one that terminals or XML choke on.
+/// Validates a path (Java: `PathUtils.validatePath`). It must start with a slash and not end with one, have no empty, `.` or `..`
+/// component, and contain no character that is unsafe in terminals or XML.
 pub(crate) fn is_valid(path: &str) -> bool {
     let Some(rest) = path.strip_prefix('/') else { return false };
     if rest.is_empty() {
@@ -37,7 +37,7 @@ pub(crate) fn is_valid(path: &str) -> bool {
 }
 
 fn is_allowed(c: char) -> bool {
-    // Java looks at UTF-16 units: everything beyond the basic plane is a pair of surrogates to it, and refused.
+    // Java checks UTF-16 code units, so it rejects every character outside the BMP as a surrogate pair.
     !matches!(c, '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..)
 }
 

@@ -5,20 +5,20 @@ use alloc::collections::btree_set::Iter;
 use alloc::sync::Arc;
 use core::ops::Deref;
 
-/// A set of paths that knows how long a list of them is on the wire. It reads as a [`BTreeSet`].
+/// A set of paths that tracks its encoded size. Dereferences to a [`BTreeSet`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PathSet {
     set: BTreeSet<Arc<str>>,
     bytes: usize,
 }
 
-/// What one path takes in a list: its length, and itself.
+/// Encoded size of a path, including its length prefix.
 pub(crate) fn weight(path: &str) -> usize {
     4 + path.len()
 }
 
 impl PathSet {
-    /// Bytes that they take in a list.
+    /// Total encoded size of the paths.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -1,6 +1,6 @@
-//! What the tree will look like when everything that was prepared is applied.
+//! An overlay of prepared but unapplied changes.
 //!
-//! A leader prepares a transaction before those before it are committed: it must know what they will have changed (Java:
+//! The leader prepares a transaction before its predecessors commit, so it must account for their effects (Java:
 //! `outstandingChanges` and `ChangeRecord`).
 
 use crate::Acl;
@@ -28,20 +28,20 @@ pub(crate) struct PendingNode {
 #[derive(Debug)]
 pub(crate) struct PendingChanges {
     records: HashMap<Arc<str>, LatestPendingChange, FixedState>,
-    /// Which of these will have this in their owner's field: a session that ends must not look at all the others' nodes.
+    /// Pending paths indexed by owner, so that closing a session does not scan other sessions' nodes.
     owned: BTreeMap<i64, PathSet>,
-    /// Which paths each transaction changes, in order.
+    /// The paths changed by each transaction, in log order.
     order: VecDeque<(Position, Arc<str>)>,
-    /// The tree's digest when all is applied, and the last of it. `None`: nothing was prepared.
+    /// The last pending position and the tree digest after it. `None` if nothing is pending.
     ahead: Option<(Position, u64)>,
-    /// What is to be put back if the multi that is being prepared fails.
+    /// Rollback state for the multi that is being prepared.
     undo: Option<UndoRecord>,
 }
 
 #[derive(Clone, Debug)]
 struct LatestPendingChange {
     position: Position,
-    /// `None`: it will be deleted.
+    /// `None` for a pending deletion.
     state: Option<Box<PendingNode>>,
 }
 
@@ -58,17 +58,18 @@ impl PendingChanges {
         PendingChanges { records, owned: BTreeMap::new(), order: VecDeque::new(), ahead: None, undo: None }
     }
 
-    /// How a node will be: `None` if the tree itself knows, `Some(None)` if it will not be there.
+    /// Returns a node's pending state: `None` if it has no pending change, `Some(None)` if it will be deleted.
     pub(crate) fn get(&self, path: &str) -> Option<Option<&PendingNode>> {
         self.records.get(if path.is_empty() { "/" } else { path }).map(|record| record.state.as_deref())
     }
 
-    /// The tree's digest when all is applied.
+    /// The tree digest after all pending changes.
     pub(crate) fn digest(&self) -> Option<u64> {
         self.ahead.map(|(_, digest)| digest)
     }
 
-    /// The transaction at `position` makes `after` of `before`; the tree's digest was `digest` before that.
+    /// Records that the transaction at `position` changes a node from `before` to `after`. `digest` is the tree digest before the
+    /// change.
     pub(crate) fn expect(
         &mut self,
         position: Position,
@@ -90,28 +91,28 @@ impl PendingChanges {
         }
     }
 
-    /// The nodes that are outstanding and will have `owner` in their owner's field.
+    /// Paths of the pending nodes owned by `owner`.
     pub(crate) fn owned_by(&self, owner: i64) -> impl Iterator<Item = &Arc<str>> {
         self.owned.get(&owner).into_iter().flatten()
     }
 
-    /// Bytes that a list of them takes.
+    /// Encoded size of the pending paths owned by `owner`.
     pub(crate) fn owned_bytes(&self, owner: i64) -> usize {
         self.owned.get(&owner).map_or(0, PathSet::bytes)
     }
 
-    /// A multi begins: all of it or nothing.
+    /// Starts recording rollback state for a multi.
     pub(crate) fn begin(&mut self) {
-        assert!(self.undo.is_none(), "a multi within a multi");
+        assert!(self.undo.is_none(), "nested multi");
         self.undo = Some(UndoRecord { order: self.order.len(), ahead: self.ahead, records: Vec::new() });
     }
 
-    /// It succeeds.
+    /// Keeps the changes of a successful multi.
     pub(crate) fn keep(&mut self) {
         self.undo = None;
     }
 
-    /// It fails: nothing was expected of it (Java: `rollbackPendingChanges`).
+    /// Discards the changes of a failed multi (Java: `rollbackPendingChanges`).
     pub(crate) fn undo(&mut self) {
         let Some(undo) = self.undo.take() else { return };
         for (path, earlier) in undo.records.into_iter().rev() {
@@ -121,12 +122,12 @@ impl PendingChanges {
         self.ahead = undo.ahead;
     }
 
-    /// The tree holds everything up to `position` now.
+    /// Drops the changes up to `position`, which the tree has now applied.
     pub(crate) fn applied(&mut self, position: Position) {
         while let Some((first, _)) = self.order.front()
             && *first <= position
         {
-            let (first, path) = self.order.pop_front().expect("there is a first");
+            let (first, path) = self.order.pop_front().expect("queue is not empty");
             if self.records.get(&path).is_some_and(|record| record.position == first) {
                 self.put(path, None);
             }
@@ -136,7 +137,7 @@ impl PendingChanges {
         }
     }
 
-    /// Nothing of it will be applied.
+    /// Discards all pending changes.
     pub(crate) fn clear(&mut self) {
         self.records.clear();
         self.owned.clear();

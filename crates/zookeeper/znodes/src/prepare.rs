@@ -1,7 +1,7 @@
-//! How a request becomes a transaction: checked against the tree as it will be, and refused through the log, too (Java:
-//! `PrepRequestProcessor`). Only the leader does this.
+//! Turns requests into transactions on the leader (Java: `PrepRequestProcessor`). A request is validated against the tree
+//! including pending changes. A rejected request becomes an error transaction.
 //!
-//! The order of the checks is Java's: a request that is wrong in two ways gets the error that Java gives.
+//! Checks run in Java's order, so a request with several errors gets the same error as in Java.
 
 use crate::digest::{self, StoredStat};
 use crate::owner::{EphemeralOwner, TTL_MAX};
@@ -42,11 +42,11 @@ impl Tree {
         let asking = RequestContext { session, ids, from, position, zxid: position.zxid() as i64, time: self.wall };
         let prepared = match op {
             WriteOp::Multi(ops) => self.prepare_multi(&asking, ops),
-            // Java has no such transaction outside a multi: its followers could not read the log.
+            // Java has no standalone check transaction, and its followers would fail to read the log.
             WriteOp::Check { .. } => Err(ErrorCode::Unimplemented),
             op => self.prepare_op(&asking, op),
         };
-        // What is refused still takes its place in the log; it says nothing of the digest.
+        // A rejected request still occupies a log position, but has no digest.
         let (kind, change, digest) = match prepared {
             Ok((kind, change)) => (kind, change, self.settings.digest.then(|| self.digest_ahead())),
             Err(code) => (TxnOpCode::ERROR, Change::Error { code: code.number() }, None),
@@ -71,7 +71,8 @@ impl Tree {
         }
     }
 
-    /// All or nothing. Like Java the transaction keeps what stood before the operation that failed, though none of it will be done.
+    /// Prepares an atomic multi. As in Java, the transaction keeps the operations before a failed one, although none will be
+    /// applied.
     fn prepare_multi(&mut self, asking: &RequestContext, ops: Vec<WriteOp>) -> PreparedTxn {
         if !ops.iter().all(may_be_in_a_multi) {
             return Err(ErrorCode::MarshallingError);
@@ -89,7 +90,7 @@ impl Tree {
             });
             bytes += PART + change.weight();
             if bytes > self.settings.txn_bytes_max {
-                // Nothing more is prepared of what nobody could read. Java answers so what it cannot make a record of.
+                // Stop early: no server could read this transaction. Java returns this error when it cannot serialize a record.
                 self.outlook.undo();
                 return Err(ErrorCode::MarshallingError);
             }
@@ -107,13 +108,13 @@ impl Tree {
         Ok((TxnOpCode::CREATE_SESSION, Change::CreateSession { timeout }))
     }
 
-    /// Whose session it is does not matter: time itself may ask.
+    /// Does not check session ownership, because the request may come from expiry.
     fn prepare_close_session(&mut self, asking: &RequestContext) -> (TxnOpCode, Change) {
         let mut paths = self.ephemerals.get(&asking.session).cloned().unwrap_or_default().into_set();
         // Pending changes override the tree, even if they give a node to another session.
         paths.retain(|path| self.outlook.get(path).is_none());
         paths.extend(self.outlook.owned_by(asking.session).cloned());
-        // There may be very many, and siblings stand together: their parent changes once.
+        // There may be many paths. Siblings are adjacent, so update their parent only once.
         let mut above: Option<(&str, StoredStat, PendingNode)> = None;
         for path in &paths {
             let Ok(node) = self.expected(path) else { continue };
@@ -123,7 +124,7 @@ impl Tree {
                 let Ok(expected) = self.expected(parent) else { continue };
                 above = Some((parent, expected.numbers, expected));
             }
-            let (_, _, parent) = above.as_mut().expect("it was looked up");
+            let (_, _, parent) = above.as_mut().expect("parent was just looked up");
             parent.children -= 1;
             parent.numbers.pzxid = asking.zxid;
             self.expect_gone(asking, node);
@@ -156,11 +157,11 @@ impl Tree {
         if ttl.is_some() && !self.settings.extended_types {
             return Err(ErrorCode::Unimplemented);
         }
-        // A time to live without createTTL, or the reverse, or one that does not fit into the owner's field.
+        // Reject a TTL without createTTL, createTTL without a TTL, and a TTL that does not fit in `ephemeralOwner`.
         if ttl.is_some() != (kind == TxnOpCode::CREATE_TTL) || ttl.is_some_and(|ttl| !(1..=TTL_MAX).contains(&ttl)) {
             return Err(ErrorCode::BadArguments);
         }
-        // Only what the whole ensemble knows can end with its nodes: a server makes such a session of a local one before it asks.
+        // Ephemeral nodes require a global session. A server upgrades a local session before forwarding the create.
         if ephemeral {
             self.check_global_session(asking)?
         } else {
@@ -172,7 +173,7 @@ impl Tree {
         let acl = self.settings.fix(acl, &asking.ids)?;
         let mut parent = self.expected_parent(&path).ok_or(ErrorCode::NoNode)?;
         self.settings.permit(&parent.acl, Permissions::CREATE, &asking.ids)?;
-        // The counter is the number of children created before: the next node gets it even if this one was deleted.
+        // The sequence number counts all children ever created, including deleted ones.
         let path = if sequential { format!("{path}{:010}", parent.numbers.cversion) } else { path };
         if !path::is_valid(&path) {
             return Err(ErrorCode::BadArguments);
@@ -221,14 +222,14 @@ impl Tree {
         Ok((TxnOpCode::DELETE, Change::Delete { path }))
     }
 
-    /// The leader's own: nobody's permission is asked, but the node must still be what it was when it was found.
+    /// Prepares a leader-initiated delete. There is no ACL check, but the node must still be an empty container or TTL node.
     fn prepare_delete_container(&mut self, asking: &RequestContext, path: String) -> PreparedTxn {
         let parent = self.parent_to_delete_from(&path)?;
         let node = self.expected(&path)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        // Java deletes a plain node here, too, that has taken the container's place meanwhile.
+        // Java would delete a persistent node that has replaced the container in the meantime.
         if matches!(self.owner(&node.numbers), EphemeralOwner::Session(_) | EphemeralOwner::Nobody) {
             return Err(ErrorCode::BadVersion);
         }
@@ -270,7 +271,7 @@ impl Tree {
         Ok((TxnOpCode::SET_ACL, change))
     }
 
-    /// What a reconfig asks for becomes a transaction that sets the data of `/zookeeper/config`. Its version stays -1.
+    /// Prepares a reconfig as a setData on `/zookeeper/config`. The node's version stays -1.
     fn prepare_reconfig(&mut self, asking: &RequestContext, ask: &Reconfig) -> PreparedTxn {
         if self.servers.is_none() {
             return Err(ErrorCode::ReconfigDisabled);
@@ -314,7 +315,7 @@ impl Tree {
         self.leading().tracker.check(asking.session, asking.from)
     }
 
-    /// Against what is used now: what is outstanding is not counted yet, as in Java.
+    /// Checks against the applied usage. As in Java, pending changes are not counted.
     fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
         if !self.settings.enforce_quota {
             return Ok(());
@@ -330,14 +331,14 @@ impl Tree {
         }
     }
 
-    /// Once a transaction is in the log every server must read it. Who cannot leaves its leader, and a leader whom all have left can
-    /// do nothing, nor can the next, who says the same again (ZOOKEEPER-2101).
+    /// Every server must be able to read a logged transaction. A follower that cannot will disconnect, which costs the leader its
+    /// quorum, and the next leader resends the same transaction (ZOOKEEPER-2101).
     fn check_size(&self, change: &Change) -> Result<(), ErrorCode> {
         if ENVELOPE + change.weight() > self.settings.txn_bytes_max { Err(ErrorCode::MarshallingError) } else { Ok(()) }
     }
 
-    /// The transaction that ends a session names its ephemeral nodes and cannot be refused, so they must not become too many for it
-    /// (ZOOKEEPER-4306; Java has no such bound). Outstanding changes of nodes that are there count twice, which errs on the safe side.
+    /// closeSession lists all of a session's ephemeral nodes and cannot be rejected, so their total size must be limited up front
+    /// (ZOOKEEPER-4306; Java has no such limit). Existing nodes with pending changes are counted twice, which is conservative.
     fn check_ephemerals(&self, session: i64, path: &str) -> Result<(), ErrorCode> {
         let end = ENVELOPE + Change::CloseSession { paths: Vec::new() }.weight();
         let applied = self.ephemerals.get(&session).map_or(0, PathSet::bytes);
@@ -353,7 +354,7 @@ impl Tree {
         self.expected_parent(path).ok_or(ErrorCode::NoNode)
     }
 
-    /// The node at `path` as it will be (Java: `getRecordForPath`).
+    /// Looks up a node, including pending changes (Java: `getRecordForPath`).
     fn expected(&self, path: &str) -> Result<PendingNode, ErrorCode> {
         if let Some(expected) = self.outlook.get(path) {
             return expected.cloned().ok_or(ErrorCode::NoNode);
@@ -403,7 +404,7 @@ impl Tree {
     }
 }
 
-/// What Java's `MultiOperationRecord` can hold, and what was refused when it was read.
+/// Accepts the operations of Java's `MultiOperationRecord`, and those rejected during decoding.
 fn may_be_in_a_multi(op: &WriteOp) -> bool {
     matches!(
         op,
@@ -419,7 +420,7 @@ fn check_path(path: &str) -> Result<(), ErrorCode> {
     if path::is_valid(path) { Ok(()) } else { Err(ErrorCode::BadArguments) }
 }
 
-/// The version afterwards (Java: `checkAndIncVersion`).
+/// Checks the expected version and returns the new one (Java: `checkAndIncVersion`).
 fn check_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     if expected == -1 || expected == current { Ok(current.wrapping_add(1)) } else { Err(ErrorCode::BadVersion) }
 }

@@ -5,20 +5,20 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A read.
+/// A read request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Query {
-    /// The session that asks.
+    /// The requesting session.
     pub session: i64,
-    /// As whom the client is known.
+    /// The client's identities.
     pub ids: Vec<Id>,
-    /// What it wants to know.
+    /// The read operation.
     pub op: QueryOp,
 }
 
 /// A read operation. It carries no watch: the server that keeps [`crate::Watches`] handles those.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "the names are ZooKeeper's own (ZooDefs.OpCode)")]
+#[expect(missing_docs, reason = "names mirror ZooDefs.OpCode")]
 pub enum QueryOp {
     Exists {
         path: String,
@@ -40,20 +40,20 @@ pub enum QueryOp {
         prefix: String,
     },
     WhoAmI,
-    /// sync: answered when everything committed before it is applied. The path means nothing, and may be null.
+    /// sync: completes once all earlier commits are applied. The path is ignored and may be null.
     Sync {
         path: Option<String>,
     },
-    /// multiRead: of `GetData` and `GetChildren` only.
+    /// multiRead. May contain only `GetData` and `GetChildren`.
     MultiRead(Vec<QueryOp>),
 }
 
-/// The answer to a request or a query: an error that clients see is an answer, too.
+/// The response to a write or query, including client-visible errors.
 pub type Response = Result<OpResponse, ErrorCode>;
 
 /// The result of a successful operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "the fields are the wire's own")]
+#[expect(missing_docs, reason = "fields mirror the wire format")]
 pub enum OpResponse {
     SessionCreated {
         timeout: i32,
@@ -91,18 +91,19 @@ pub enum OpResponse {
 
 /// The result of one operation of a multi.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "the fields are the wire's own")]
+#[expect(missing_docs, reason = "fields mirror the wire format")]
 pub enum MultiOpResult {
-    /// The operation's number in the result's header, and its result (`Created`, `Deleted`, `Stat`, `Data`, `Children`; check: `Deleted`,
-    /// which says nothing, either).
+    /// The opcode for the result header, and the result: `Created`, `Deleted`, `Stat`, `Data` or `Children`. A check uses
+    /// `Deleted`, since neither has a payload.
     Done { kind: i32, answer: OpResponse },
-    /// Its code: 0 for those before the one that failed. A number, since a Java leader may know more of them.
+    /// The error code, or 0 for operations before the failed one. Kept as an integer because a Java leader may send unknown
+    /// codes.
     Failed { code: i32 },
 }
 
 /// One entry of a whoAmI reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "the fields are the wire's own")]
+#[expect(missing_docs, reason = "fields mirror the wire format")]
 pub struct ClientInfo {
     pub scheme: String,
     pub user: String,

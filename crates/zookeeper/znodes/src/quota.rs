@@ -1,7 +1,7 @@
 //! Quotas: the limits and the usage of a subtree.
 //!
-//! The quota of `/a` stands in the data of two nodes, as text: what is allowed in `/zookeeper/quota/a/zookeeper_limits`, what is
-//! used in `/zookeeper/quota/a/zookeeper_stats`. The latter is kept up to date by every server on its own, without transactions.
+//! The quota of `/a` is stored as text in two nodes: the limits in `/zookeeper/quota/a/zookeeper_limits`, and the usage in
+//! `/zookeeper/quota/a/zookeeper_stats`. Each server updates the usage locally, without transactions.
 
 use crate::path::{self, QUOTA};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use core::fmt;
 const LIMITS: &str = "zookeeper_limits";
 const STATS: &str = "zookeeper_stats";
 
-/// Which nodes have a quota (Java: `PathTrie`).
+/// The paths that have a quota (Java: `PathTrie`).
 #[derive(Default)]
 pub(crate) struct PathsWithQuota {
     prefixes: BTreeSet<String>,
@@ -27,7 +27,7 @@ impl PathsWithQuota {
         self.prefixes.remove(path);
     }
 
-    /// The lowest node at or above `path` that has a quota. There is none on the root.
+    /// Returns the longest prefix of `path` that has a quota. The root never has one.
     pub(crate) fn of(&self, path: &str) -> Option<&str> {
         if self.prefixes.is_empty() {
             return None;
@@ -47,12 +47,12 @@ impl PathsWithQuota {
     }
 }
 
-/// Whose limits the node at `path` holds, if it holds any.
+/// If `path` is a limits node, returns the path that the quota applies to.
 pub fn limited(path: &str) -> Option<&str> {
     subject(path, LIMITS)
 }
 
-/// Whose usage the node at `path` holds, if it holds any.
+/// If `path` is a stats node, returns the path that the quota applies to.
 pub(crate) fn measured(path: &str) -> Option<&str> {
     subject(path, STATS)
 }
@@ -62,12 +62,12 @@ fn subject<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     (subject.len() > 1 && subject.starts_with('/')).then_some(subject)
 }
 
-/// Where the limits of `path` stand.
+/// Returns the path of the limits node for `path`.
 pub fn limits_of(path: &str) -> String {
     format!("{QUOTA}{path}/{LIMITS}")
 }
 
-/// Where the usage of `path` stands.
+/// Returns the path of the stats node for `path`.
 pub fn stats_of(path: &str) -> String {
     format!("{QUOTA}{path}/{STATS}")
 }
@@ -79,12 +79,12 @@ pub struct QuotaValues {
 }
 
 impl QuotaValues {
-    /// So many nodes and bytes.
+    /// Creates values from a node count and a byte count.
     pub fn new(count: i64, bytes: i64) -> QuotaValues {
         QuotaValues { values: [("count".to_string(), count), ("bytes".to_string(), bytes)].into() }
     }
 
-    /// What cannot be understood says nothing. (Java's servers stop there.)
+    /// Parses leniently, treating invalid values as unset. (Java servers fail on them.)
     pub fn parse(text: &[u8]) -> QuotaValues {
         let text = String::from_utf8_lossy(text);
         let pairs = text.split([',', ';']).filter_map(|pair| {
@@ -95,7 +95,7 @@ impl QuotaValues {
         QuotaValues { values: pairs.collect() }
     }
 
-    /// Nodes.
+    /// Number of nodes.
     pub fn count(&self) -> i64 {
         self.get("count")
     }
@@ -105,7 +105,7 @@ impl QuotaValues {
         self.get("bytes")
     }
 
-    /// After so many nodes more and so many bytes more.
+    /// Adds the deltas to the node count and the byte count.
     pub(crate) fn plus(mut self, count: i64, bytes: i64) -> QuotaValues {
         let (count, bytes) = (self.count().wrapping_add(count), self.bytes().wrapping_add(bytes));
         self.values.insert("count".into(), count);
@@ -113,25 +113,25 @@ impl QuotaValues {
         self
     }
 
-    /// As limits: whether this usage with `count` nodes and `bytes` bytes more is above a hard limit (Java:
-    /// `ZooKeeperServer.checkQuota`). What does not change is not looked at.
+    /// Whether adding `count` nodes and `bytes` bytes to `usage` would exceed a hard limit in `self` (Java:
+    /// `ZooKeeperServer.checkQuota`). A zero delta is not checked.
     pub(crate) fn forbids(&self, usage: &QuotaValues, count: i64, bytes: i64) -> bool {
         let above = |hard: i64, used: i64, more: i64| more != 0 && hard > -1 && used.saturating_add(more) > hard;
         above(self.get("countHardLimit"), usage.count(), count) || above(self.get("byteHardLimit"), usage.bytes(), bytes)
     }
 
-    /// `count`, `bytes`, `countHardLimit` or `byteHardLimit`; −1: nothing is said.
+    /// Returns `count`, `bytes`, `countHardLimit` or `byteHardLimit`, or −1 if it is unset.
     pub fn get(&self, key: &str) -> i64 {
         self.values.get(key).copied().unwrap_or(-1)
     }
 
-    /// Says it.
+    /// Sets a value.
     pub fn set(&mut self, key: &str, value: i64) {
         self.values.insert(key.into(), value);
     }
 }
 
-/// As it stands in the node: count and bytes first, and a stray `=` before what servers before 3.5 do not know.
+/// The stored format: count and bytes, then a stray `=` before the keys that servers older than 3.5 do not support.
 impl fmt::Display for QuotaValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "count={},bytes={}", self.count(), self.bytes())?;

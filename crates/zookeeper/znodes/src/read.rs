@@ -7,7 +7,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-/// The numbers of getData and getChildren in the result of multiRead.
+/// Opcodes in multiRead results.
 const GET_DATA: i32 = 4;
 const GET_CHILDREN: i32 = 8;
 
@@ -51,13 +51,13 @@ impl Tree {
         Ok(OpResponse::Data { data: self.nodes.get(slot).data.clone(), stat: self.stat_of(slot) })
     }
 
-    /// getData, for a caller that copies the data at once.
+    /// Like [`Tree::get_data`], but borrows the data.
     pub fn data(&self, path: &str, ids: &[Id]) -> Result<(Option<&[u8]>, Stat), ErrorCode> {
         let slot = self.readable(path, Permissions::READ, ids)?;
         Ok((self.nodes.get(slot).data.as_deref(), self.stat_of(slot)))
     }
 
-    /// getChildren and getChildren2: the names, of which there may be very many, and the node's numbers, which say how many.
+    /// getChildren and getChildren2. Returns an iterator, since there may be many names, and the Stat, which holds their count.
     pub fn children<'a>(&'a self, path: &str, ids: &[Id]) -> Result<(impl Iterator<Item = &'a str> + use<'a>, Stat), ErrorCode> {
         let slot = self.readable(path, Permissions::READ, ids)?;
         Ok((self.nodes.children(slot).map(|child: &Node| name(&child.path)), self.stat_of(slot)))
@@ -68,7 +68,7 @@ impl Tree {
         Ok(OpResponse::Children { children: names.map(str::to_string).collect(), stat })
     }
 
-    /// Who may read a list but not set it does not see the digests in it.
+    /// Masks password digests unless the client has ADMIN permission.
     fn get_acl(&self, path: &str, ids: &[Id]) -> Response {
         let slot = self.readable(path, Permissions(Permissions::READ.0 | Permissions::ADMIN.0), ids)?;
         let mut acl = self.acls.get(self.nodes.get(slot).acl).to_vec();
@@ -79,10 +79,10 @@ impl Tree {
     }
 
     fn get_ephemerals(&self, session: i64, prefix: &str) -> Vec<String> {
-        // Only an empty prefix and the root are looked at without their blanks, as Java does.
+        // As in Java, whitespace is trimmed only to recognize the empty prefix and the root.
         let all = matches!(prefix.trim(), "" | "/");
         let Some(paths) = self.ephemerals.get(&session) else { return Vec::new() };
-        // The paths with a prefix stand together: those of no interest are not looked at.
+        // Paths with a common prefix are contiguous, so a range scan suffices.
         let prefix = if all { "" } else { prefix };
         let from = paths.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         from.take_while(|path| path.starts_with(prefix)).map(|path| path.to_string()).collect()

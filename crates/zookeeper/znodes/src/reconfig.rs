@@ -1,6 +1,7 @@
-//! reconfig: clients change the list of servers (Java: `PrepRequestProcessor.pRequest2Txn`).
+//! Dynamic reconfiguration (Java: `PrepRequestProcessor.pRequest2Txn`).
 //!
-//! The tree does not know its ensemble. The leader's server shows it what there is ([`EnsembleState`]), and how a new list is made of it.
+//! The tree does not track membership. The leader's server supplies an [`EnsembleState`], with the current membership and a
+//! function that computes the new one.
 
 use crate::Tree;
 use alloc::collections::BTreeSet;
@@ -8,38 +9,38 @@ use alloc::string::String;
 use bytes::Bytes;
 use consensus::{NodeId, Position};
 
-/// A client's request to change the list of servers.
+/// A request to change the membership.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Reconfig {
-    /// Servers to be added, separated by commas.
+    /// Comma-separated servers to add.
     pub joining: Option<String>,
-    /// Ids of servers to be removed, separated by commas.
+    /// Comma-separated ids of servers to remove.
     pub leaving: Option<String>,
-    /// All servers, instead of the two above.
+    /// The complete new membership, as an alternative to `joining` and `leaving`.
     pub members: Option<String>,
-    /// Only if this is the list's version; −1: any.
+    /// Expected configuration version, or −1 for any.
     pub from_version: i64,
 }
 
-/// What a leader knows of its ensemble.
+/// The leader's view of its ensemble.
 #[derive(Clone, Debug)]
 pub struct EnsembleState {
-    /// The list in force, as text.
+    /// The active configuration, as text.
     pub list: Bytes,
-    /// The transaction that made it so.
+    /// Position of the transaction that created the active configuration.
     pub version: Position,
-    /// Another list is pending.
+    /// Whether a membership change is pending.
     pub is_changing: bool,
-    /// Who has all that is committed, and follows: the leader among them.
+    /// The leader, and the followers that have all committed transactions.
     pub in_step: BTreeSet<NodeId>,
-    /// A list needs so many voters.
+    /// Minimum number of voters in a new configuration.
     pub voters_min: usize,
-    /// Makes the new list, whose version is to be the position, or says what is wrong.
+    /// Validates a request and computes the new configuration, with the given position as its version.
     pub change: fn(&EnsembleState, &Reconfig, Position) -> Result<String, crate::ErrorCode>,
 }
 
 impl Tree {
-    /// Shows a leader's tree the ensemble as it is now. `None`: its list cannot be changed.
+    /// Updates the ensemble state on the leader. `None` disables reconfig.
     pub fn show_servers(&mut self, servers: Option<EnsembleState>) {
         self.servers = servers;
     }

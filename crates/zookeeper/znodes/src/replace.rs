@@ -16,13 +16,13 @@ pub struct ConfigZnodeContent {
 }
 
 impl Tree {
-    /// What `/zookeeper/config` holds here.
+    /// Returns the content of `/zookeeper/config`.
     pub fn config_node(&self) -> ConfigZnodeContent {
         let Some(node) = self.nodes.find(CONFIG).map(|slot| self.nodes.get(slot)) else { return ConfigZnodeContent::default() };
         ConfigZnodeContent { text: node.data.clone().unwrap_or_default(), version: node.numbers.mzxid, time: node.numbers.mtime }
     }
 
-    /// The highest zxid in a tree that was just read from a snapshot. Looks at every node.
+    /// The highest zxid in a tree that was just restored from a snapshot. Scans every node.
     pub fn max_zxid(&self) -> Position {
         let numbers = self.nodes.below(ROOT).filter(|node| &*node.path != CONFIG).map(|node| &node.numbers);
         let of_nodes = numbers.flat_map(|numbers| [numbers.czxid, numbers.mzxid, numbers.pzxid]);
@@ -30,10 +30,10 @@ impl Tree {
         Position::from_zxid(of_nodes.chain(of_digest).fold(0, i64::max) as u64)
     }
 
-    /// Makes such a tree, which may come from anywhere, stand for `position` in the history of the ensemble that `config` tells of.
+    /// Makes a restored tree of any origin the state at `position` of the ensemble described by `config`.
     pub fn stand_for(&mut self, position: Position, config: &ConfigZnodeContent) {
         self.applied = position;
-        // Digests of another history mean nothing here.
+        // Digests from another history do not apply.
         self.verify = DigestCheck::default();
         self.set_configuration(&config.text, config.version, config.time);
     }

@@ -5,112 +5,112 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A write, as a client's server hands it to the leader.
+/// A write, as forwarded to the leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClientWriteRequest {
-    /// The session that asks.
+    /// The requesting session.
     pub session: i64,
-    /// The number that the client gave its request.
+    /// The client-assigned request id.
     pub cxid: i32,
-    /// As whom the client is known.
+    /// The client's identities.
     pub ids: Vec<Id>,
-    /// What it wants.
+    /// The write operation.
     pub op: WriteOp,
 }
 
-/// A write.
+/// A write operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WriteOp {
-    /// Begin a session.
+    /// Creates a session.
     CreateSession {
-        /// After so many milliseconds without a word it expires.
+        /// Session timeout in milliseconds.
         timeout: i32,
     },
-    /// End the session that asks.
+    /// Closes the requesting session.
     CloseSession,
     /// create, create2, createContainer, createTTL.
     Create {
-        /// Where; the counter is still to be appended to a sequential node's name.
+        /// The node's path, without the sequence suffix.
         path: String,
-        /// The data. `None` is not empty, though clients can hardly tell.
+        /// The node's data. `None` is distinct from empty, although clients can rarely observe the difference.
         data: Option<Bytes>,
-        /// Who may do what with it.
+        /// The node's ACL.
         acl: Vec<Acl>,
-        /// Of which kind it is.
+        /// The node type.
         mode: CreateMode,
-        /// The number of the operation that the client used, which decides how it is answered: 1 (path), 15, 19, 21 (path and Stat).
+        /// The client's opcode, which determines the reply: 1 returns the path; 15, 19 and 21 also return the Stat.
         op: i32,
     },
     /// delete.
     Delete {
-        /// Which.
+        /// The node's path.
         path: String,
-        /// Only at this version; −1: any.
+        /// Expected version, or −1 for any.
         version: i32,
     },
-    /// deleteContainer: the leader's own, when a container is empty or a time to live is over.
+    /// deleteContainer: issued by the leader for an empty container or an expired TTL node.
     DeleteContainer {
-        /// Which.
+        /// The node's path.
         path: String,
     },
     /// setData.
     SetData {
-        /// Whose.
+        /// The node's path.
         path: String,
-        /// The data.
+        /// The new data.
         data: Option<Bytes>,
-        /// Only at this version; −1: any.
+        /// Expected version, or −1 for any.
         version: i32,
     },
     /// setACL.
     SetAcl {
-        /// Whose.
+        /// The node's path.
         path: String,
-        /// The list.
+        /// The new ACL.
         acl: Vec<Acl>,
-        /// Only at this version of the list; −1: any.
+        /// Expected ACL version, or −1 for any.
         version: i32,
     },
     /// check: only within a multi.
     Check {
-        /// Which.
+        /// The node's path.
         path: String,
-        /// Its version must be this; −1: it must exist.
+        /// Expected version, or −1 to check only that the node exists.
         version: i32,
     },
     /// reconfig.
     Reconfig(Reconfig),
-    /// All or nothing.
+    /// multi: applies all operations atomically.
     Multi(Vec<WriteOp>),
-    /// Something that cannot be done, and why: it is answered through the log like every write.
+    /// An invalid request. It still goes through the log, like any write.
     Refused {
-        /// The operation's number.
+        /// The opcode.
         op: i32,
-        /// Why.
+        /// The error to return.
         error: ErrorCode,
     },
 }
 
-/// What kind of node to create.
+/// The type of node to create.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CreateMode {
-    /// Stays until it is deleted.
+    /// Exists until explicitly deleted.
     Persistent {
-        /// A counter is appended to its name.
+        /// Whether to append a sequence number to the name.
         sequential: bool,
     },
-    /// Lives as long as its session.
+    /// Deleted when its session ends.
     Ephemeral {
-        /// A counter is appended to its name.
+        /// Whether to append a sequence number to the name.
         sequential: bool,
     },
-    /// Is deleted when its last child is.
+    /// Deleted after its last child is deleted.
     Container,
-    /// Is deleted when it has no children and was not changed for so long.
+    /// Deleted once it has no children and has been unmodified for `ttl`.
     Ttl {
-        /// Milliseconds.
+        /// TTL in milliseconds.
         ttl: i64,
-        /// A counter is appended to its name.
+        /// Whether to append a sequence number to the name.
         sequential: bool,
     },
 }

@@ -16,18 +16,18 @@ use bytes::Bytes;
 use consensus::{Position, RestoreError};
 use reader::SnapshotFieldReader;
 
-/// Maps the snapshot's access list numbers to this tree's keys.
+/// Maps the snapshot's ACL ids to this tree's keys.
 type AclNumbers = BTreeMap<i64, AclKey>;
 
 impl Tree {
-    /// The machine that a snapshot holds. [`consensus::StateMachine::restore`] does the same with default settings.
+    /// Restores a tree from a snapshot. [`consensus::StateMachine::restore`] does the same with default settings.
     pub fn restore_with(settings: Settings, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Tree, RestoreError> {
         let mut reader = SnapshotFieldReader::new(chunks);
         let zxid = reader.i64("a zxid")?;
         let mut tree = Tree::bare(settings, StoredStat::default());
         tree.applied = Position::from_zxid(zxid as u64);
-        for _ in 0..reader.count("how many sessions there are")? {
-            let (id, timeout) = (reader.i64("a session")?, reader.i32("a session's time-out")?);
+        for _ in 0..reader.count("the session count")? {
+            let (id, timeout) = (reader.i64("a session id")?, reader.i32("a session timeout")?);
             tree.sessions.insert(id, timeout);
         }
         let mut lists = tree.restore_acls(&mut reader)?;
@@ -40,22 +40,22 @@ impl Tree {
 
     fn restore_acls(&mut self, reader: &mut SnapshotFieldReader) -> Result<AclNumbers, RestoreError> {
         let mut lists = AclNumbers::new();
-        for _ in 0..reader.count("how many access lists there are")? {
+        for _ in 0..reader.count("the ACL count")? {
             let at = reader.offset();
-            let number = reader.i64("an access list's number")?;
+            let number = reader.i64("an ACL id")?;
             let mut acl = Vec::new();
-            for _ in 0..reader.count("how long an access list is")? {
+            for _ in 0..reader.count("an ACL entry count")? {
                 acl.push(read_acl(reader)?);
             }
             let key = self.list_key(number);
             if lists.insert(number, key).is_some() || self.acls.restore(key, acl).is_none() {
-                return Err(SnapshotFieldReader::error_at(at, "an access list's number that was not there before"));
+                return Err(SnapshotFieldReader::error_at(at, "a unique ACL id"));
             }
         }
         Ok(lists)
     }
 
-    /// Java counts lists by 64 bits, and we by 32: what does not fit gets a number of its own.
+    /// Java's ACL ids have 64 bits and our keys have 32. An out-of-range id gets a fresh key.
     fn list_key(&self, number: i64) -> AclKey {
         match u32::try_from(number) {
             Ok(number) if (1..u32::MAX / 2).contains(&number) => AclKey(number),
@@ -65,23 +65,23 @@ impl Tree {
 
     fn restore_nodes(&mut self, reader: &mut SnapshotFieldReader, lists: &mut AclNumbers) -> Result<(), RestoreError> {
         let at = reader.offset();
-        if !reader.string("the root's path")?.is_empty() {
-            return Err(SnapshotFieldReader::error_at(at, "the root's path, which is empty"));
+        if !reader.string("the root path")?.is_empty() {
+            return Err(SnapshotFieldReader::error_at(at, "an empty root path"));
         }
         let (data, acl, numbers) = self.restore_node(reader, "/", lists)?;
         self.become_root(data, acl, numbers);
         loop {
             let at = reader.offset();
-            let path = reader.string("a node's path, or / at the end")?;
+            let path = reader.string("a node path or the end marker /")?;
             if path == "/" {
                 return Ok(());
             }
             let parent = path::parent(&path).filter(|_| path.starts_with('/') && !path::name(&path).is_empty());
             let Some(parent) = parent.and_then(|parent| self.nodes.find(parent)) else {
-                return Err(SnapshotFieldReader::error_at(at, &format!("a path below a node that came before, not {path:?}")));
+                return Err(SnapshotFieldReader::error_at(at, &format!("a path whose parent precedes it, found {path:?}")));
             };
             if self.nodes.find(&path).is_some() {
-                return Err(SnapshotFieldReader::error_at(at, &format!("a path that did not come before, not {path:?}")));
+                return Err(SnapshotFieldReader::error_at(at, &format!("a unique path, found duplicate {path:?}")));
             }
             let (data, acl, numbers) = self.restore_node(reader, &path, lists)?;
             self.attach(Node::new(path.into(), data.as_deref(), numbers, acl), parent);
@@ -95,22 +95,22 @@ impl Tree {
         lists: &mut AclNumbers,
     ) -> Result<(Option<Vec<u8>>, AclKey, StoredStat), RestoreError> {
         let data = reader.buffer("a node's data")?;
-        let number = reader.i64("the number of a node's access list")?;
+        let number = reader.i64("a node's ACL id")?;
         let content = digest::content(path, data.as_deref().unwrap_or(&[]));
         let numbers = read_numbers(reader, content)?;
         let acl = if number == -1 { AclKey::OPEN } else { self.use_list(number, lists) };
         Ok((data, acl, numbers))
     }
 
-    /// A fuzzy snapshot that Java made may name lists that it does not hold: the transaction that set the list is still to be applied
-    /// again. Until then nobody may do anything there.
+    /// A fuzzy Java snapshot may reference an ACL that it does not contain. The node denies all access until the transaction that
+    /// set the ACL is replayed.
     fn use_list(&mut self, number: i64, lists: &mut AclNumbers) -> AclKey {
         let key = match lists.get(&number) {
             Some(&key) => key,
             None => {
                 let key = self.list_key(number);
                 let nobody = vec![crate::acls::anyone(Permissions(0))];
-                self.acls.restore(key, nobody).expect("a number that is free");
+                self.acls.restore(key, nobody).expect("ACL key is unused");
                 lists.insert(number, key);
                 key
             }
@@ -126,7 +126,7 @@ impl Tree {
         self.renumber(ROOT, |root| *root = StoredStat { content, ..numbers });
     }
 
-    /// What is used is counted anew (Java: `DataTree.setupQuota`).
+    /// Recomputes quota usage (Java: `DataTree.setupQuota`).
     fn restore_quotas(&mut self) {
         let Some(top) = self.nodes.find(path::QUOTA) else { return };
         let subjects: Vec<String> =
@@ -147,8 +147,8 @@ impl Tree {
         if !reader.is_at_end() {
             return Err(reader.error("the end of the snapshot"));
         }
-        // A digest of before the snapshot was begun is of no use: Java's leaders write such when an epoch begins, and zeros when there
-        // was no transaction yet.
+        // Ignore a digest that predates the snapshot. Java leaders write one at the start of an epoch, and write zeros before the
+        // first transaction.
         let useful = zxid > 0 && zxid >= self.applied.zxid() as i64;
         if self.settings.digest && version == TreeDigest::VERSION && useful {
             self.verify.fuzzy_until = Some((zxid, value));

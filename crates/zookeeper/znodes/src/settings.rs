@@ -9,7 +9,7 @@ use core::time::Duration;
 /// The settings of this server's tree. Most of them should be the same on all members of an ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settings {
-    /// This server.
+    /// This server's id.
     pub me: NodeId,
     /// tickTime: sessions expire in buckets of this length.
     pub tick: Duration,
@@ -17,45 +17,45 @@ pub struct Settings {
     pub session_timeout_min: Duration,
     /// maxSessionTimeout.
     pub session_timeout_max: Duration,
-    /// enforceQuota: hard limits are limits. Otherwise quotas only count.
+    /// enforceQuota: reject writes that exceed a hard limit. Otherwise usage is only tracked.
     pub enforce_quota: bool,
-    /// skipACL: everybody may do everything.
+    /// skipACL: disables all ACL checks.
     pub skip_acl: bool,
     /// DigestAuthenticationProvider.superDigest, `user:base64(sha1(user:password))`: a client with this password has all permissions.
     pub super_digest: Option<String>,
-    /// Which schemes of authentication there are beside `world`, `ip` and `auth`.
+    /// Authentication schemes enabled in addition to `world`, `ip` and `auth`.
     pub schemes: AuthSchemes,
-    /// extendedTypesEnabled: nodes may have a time to live.
+    /// extendedTypesEnabled: allows TTL nodes.
     pub extended_types: bool,
-    /// localSessionsEnabled: servers keep sessions to themselves, which nevertheless write.
+    /// localSessionsEnabled: sessions are tracked only by their own server, but can still write.
     pub local_sessions: bool,
-    /// localSessionsUpgradingEnabled: such a session becomes known to the whole ensemble when it creates an ephemeral node.
+    /// localSessionsUpgradingEnabled: a local session becomes global when it creates an ephemeral node.
     pub upgrade_local_sessions: bool,
     /// digest.enabled: transactions carry the digest of the tree, and it is verified.
     pub digest: bool,
-    /// The most bytes of a transaction: what the other servers read, Java's too (`jute.maxbuffer` with its extra size, for all of
-    /// PROPOSAL's data and of a record in the log). What a client asks for beyond it is refused.
+    /// Maximum transaction size that all servers, including Java ones, can read: `jute.maxbuffer` plus its extra size, applied to
+    /// a PROPOSAL's data and to a log record. Larger requests are rejected.
     pub txn_bytes_max: usize,
-    /// znode.container.checkIntervalMs: how often the leader looks for empty containers and for nodes whose time is over.
+    /// znode.container.checkIntervalMs: interval at which the leader scans for empty containers and expired TTL nodes.
     pub container_check_interval: Duration,
-    /// znode.container.maxPerMinute: how many of them it deletes at most. Not zero.
+    /// znode.container.maxPerMinute: maximum number of such nodes deleted per minute. Must be nonzero.
     pub containers_per_minute: u32,
-    /// znode.container.maxNeverUsedIntervalMs: a container that never had a child goes after this long. Zero: never.
+    /// znode.container.maxNeverUsedIntervalMs: age at which a container that never had a child is deleted. Zero disables this.
     pub container_never_used: Duration,
-    /// Scatters paths in memory, so that clients cannot choose paths that collide. Any number that clients do not know.
+    /// Seed for path hashing. It must be secret, so that clients cannot craft collisions.
     pub hash_seed: u64,
 }
 
-/// The enabled authentication schemes (Java: `ProviderRegistry`). An access list may not name any other.
+/// The enabled authentication schemes (Java: `ProviderRegistry`). ACLs cannot use any other.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthSchemes {
-    /// `digest`: unless DigestAuthenticationProvider.enabled is false.
+    /// `digest`: enabled unless DigestAuthenticationProvider.enabled is false.
     pub digest: bool,
-    /// `sasl`, compared letter by letter.
+    /// `sasl`: ids must match exactly.
     pub sasl: bool,
-    /// letAnySaslUserDoX: everybody who has logged in by SASL matches this entry.
+    /// letAnySaslUserDoX: an ACL id that matches every SASL-authenticated client.
     pub sasl_anyone: Option<String>,
-    /// `x509`: where clients come over TLS.
+    /// `x509`: for clients that connect over TLS.
     pub x509: bool,
     /// X509AuthenticationProvider.superUser: this subject matches every `x509` entry.
     pub x509_super: Option<String>,
@@ -87,13 +87,14 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The time-out that a client gets who asks for `asked` milliseconds (Java: `ZooKeeperServer.processConnectRequest`).
+    /// Clamps a requested session timeout, in milliseconds, to the configured range (Java:
+    /// `ZooKeeperServer.processConnectRequest`).
     pub fn session_timeout(&self, asked: i32) -> i32 {
         let millis = |span: Duration| i32::try_from(span.as_millis()).unwrap_or(i32::MAX);
         asked.max(millis(self.session_timeout_min)).min(millis(self.session_timeout_max))
     }
 
-    /// As whom a client is known who proved to be `digest` (`user:base64(sha1(user:password))`). Java:
+    /// Returns the identities of a client authenticated as `digest` (`user:base64(sha1(user:password))`). Java:
     /// `DigestAuthenticationProvider.handleAuthentication`.
     pub fn digest_ids(&self, digest: String) -> Vec<Id> {
         let mut ids = Vec::new();

@@ -1,25 +1,25 @@
-//! Copies of single nodes, for threads that answer reads without the tree. The tree tracks which copies are out of date.
+//! Copies of individual nodes, for threads that serve reads without the tree. The tree tracks which copies are stale.
 
 use crate::{Acl, Stat, Tree};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A node as it is now. Path, data and access list share their memory with the tree.
+/// A point-in-time copy of a node. The path, data and ACL share memory with the tree.
 #[derive(Clone, Debug)]
 pub struct PublishableNode {
-    /// Where it is.
+    /// The node's path.
     pub path: Arc<str>,
-    /// What it holds.
+    /// The node's data.
     pub data: Option<Bytes>,
-    /// Its numbers.
+    /// The node's metadata.
     pub stat: Stat,
-    /// Who may read it.
+    /// The node's ACL.
     pub acl: Arc<[Acl]>,
 }
 
 impl Tree {
-    /// A copy of a node. [`Tree::take_outdated`] names it once the node, or the list of its children, has changed.
+    /// Copies a node. [`Tree::take_outdated`] reports its path once the node or its child list changes.
     pub fn share(&self, path: &str) -> Option<PublishableNode> {
         let slot = self.nodes.find(path)?;
         let node = self.nodes.share(slot);
@@ -27,8 +27,8 @@ impl Tree {
         Some(PublishableNode { path: node.path.clone(), data: node.data.clone(), stat, acl })
     }
 
-    /// The paths of shared nodes that have changed since this was last asked. `None` the first time: whatever copies there are may be
-    /// those of another tree.
+    /// Takes the paths of shared nodes that changed since the last call. The first call returns `None`, because existing copies
+    /// may come from another tree.
     pub fn take_outdated(&self) -> Option<Vec<Arc<str>>> {
         self.nodes.take_outdated()
     }

@@ -3,20 +3,20 @@
 use crate::{Acl, Change, Id, paths};
 use bytes::Bytes;
 
-/// A length or a count.
+/// Size of a length or count field.
 const INT: usize = 4;
-/// What surrounds a change: the header of 32 bytes, and the tree's digest.
+/// The 32-byte transaction header plus the tree digest.
 pub(crate) const ENVELOPE: usize = 32 + 12;
-/// What surrounds a part of a multi: its type, and its length.
+/// The type and length that precede each operation of a multi.
 pub(crate) const PART: usize = 8;
 
 impl Change {
-    /// How many bytes the record takes, or a few more.
+    /// A tight upper bound on the encoded size of the record.
     pub fn weight(&self) -> usize {
         match self {
             Change::CreateSession { .. } | Change::Error { .. } => INT,
             Change::CloseSession { paths } => INT + paths.iter().map(|path| paths::weight(path)).sum::<usize>(),
-            // ephemeral, parent_cversion and ttl: not all of them in all kinds.
+            // Counts ephemeral, parent_cversion and ttl, although no variant has all three.
             Change::Create { path, data, acl, .. } => paths::weight(path) + of_data(data.as_ref()) + of_list(acl) + 1 + INT + 8,
             Change::Delete { path } => paths::weight(path),
             Change::SetData { path, data, .. } => paths::weight(path) + of_data(data.as_ref()) + INT,
@@ -35,7 +35,7 @@ fn of_list(acl: &[Acl]) -> usize {
     INT + acl.iter().map(|entry| of_entry(&entry.id)).sum::<usize>()
 }
 
-/// One line of an access list.
+/// Encoded size of one ACL entry.
 pub(crate) fn of_entry(id: &Id) -> usize {
     INT + 2 * INT + id.scheme.len() + id.id.len()
 }

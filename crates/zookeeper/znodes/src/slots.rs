@@ -1,19 +1,18 @@
-//! A growing array whose clones share their memory, so that another thread can read the tree of one moment.
+//! A growable copy-on-write array, which lets another thread read a point-in-time view of the tree.
 //!
-//! Slots lie in pages, and pages on shelves, each behind an `Arc`. A clone raises one reference count for each shelf.
-//! While it lives, the first change in a page copies that page. Without a clone nothing is copied.
+//! Slots are grouped into pages, and pages into segments, each behind an `Arc`. Cloning increments one reference count per
+//! segment. While a clone exists, the first write to a page copies that page. Otherwise nothing is copied.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Slots of a page. So many nodes and the `Arc`'s counts fit the allocator's size class of 2 KiB.
+/// Chosen so that a page of nodes plus the `Arc` counters fits the allocator's 2 KiB size class.
 const PAGE: usize = 14;
-/// Pages of a shelf.
 const SHELF: usize = 128;
 
 type Shelf<T> = Vec<Arc<[T; PAGE]>>;
 
-/// Values by their number, in pages on shelves.
+/// A two-level copy-on-write array.
 #[derive(Clone)]
 pub(crate) struct Slots<T> {
     shelves: Vec<Arc<Shelf<T>>>,
@@ -36,7 +35,7 @@ impl<T: Clone> Slots<T> {
         &mut Arc::make_mut(&mut shelf[page % SHELF])[slot % PAGE]
     }
 
-    /// Adds a slot that holds `vacant()`, and returns its number.
+    /// Appends a slot initialized with `vacant()`, and returns its index.
     pub(crate) fn grow(&mut self, vacant: impl Fn() -> T) -> usize {
         let slot = self.len;
         if slot.is_multiple_of(PAGE * SHELF) {

@@ -1,17 +1,17 @@
-//! A snapshot of one moment. Any thread can encode it, in pieces, while the tree goes on changing.
+//! Point-in-time snapshots. Any thread can encode one in chunks while the tree keeps changing.
 //!
 //! ```text
-//!   zxid 8                                    when it was begun
-//!   count 4   { session 8, time-out 4 }*      ┐
-//!   count 4   { list 8, access list }*        │ exactly as in ZooKeeper's snapshot files, between header and seal
-//!   { path, data, list 8, numbers 60 }*       │ (Java: `SerializeUtils.serializeSnapshot`); the root's path is ""
+//!   zxid 8                                    position at the start of the snapshot
+//!   count 4   { session 8, timeout 4 }*       ┐
+//!   count 4   { ACL key 8, ACL }*             │ exactly as in ZooKeeper's snapshot files, between header and seal
+//!   { path, data, ACL key 8, Stat 60 }*       │ (Java: `SerializeUtils.serializeSnapshot`); the root's path is ""
 //!   "/"                                       ┘
-//!   zxid 8   version 4   digest 8             a zxid (the first, unless fuzzy) and the tree's digest there, if digests are kept
+//!   zxid 8   version 4   digest 8             if digests are enabled: a zxid (the first, unless fuzzy) and the tree digest at it
 //! ```
 //!
-//! Java's snapshots, and those of older releases, are *fuzzy*: each node is as it was when the walk came to it. A server that
-//! restores one applies the transactions after the first zxid again, and has at the last zxid a tree with that digest. A snapshot that it
-//! takes before then is fuzzy, too.
+//! Snapshots from Java and from older releases are *fuzzy*: each node is captured when the traversal reaches it. After restoring
+//! one, a server replays the transactions after the first zxid, and its tree matches the digest at the last zxid. Any snapshot
+//! that it takes before then is also fuzzy.
 
 use crate::acls::AclKey;
 use crate::digest::StoredStat;
@@ -23,7 +23,7 @@ use alloc::vec::{self, Vec};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::Position;
 
-/// The tree of one moment, and how much of it is encoded.
+/// A point-in-time view of the tree, and the progress of encoding it.
 pub struct SnapshotCursor {
     zxid: u64,
     sessions: vec::IntoIter<(i64, i32)>,
@@ -31,7 +31,7 @@ pub struct SnapshotCursor {
     nodes: Slots<Node>,
     /// See [`SnapshotCursor::make_fuzzy`].
     later_nodes: Option<Slots<Node>>,
-    /// A zxid, and the digest that the tree has there.
+    /// A zxid and the tree digest at that zxid.
     digest: Option<(i64, u64)>,
     stage: Stage,
 }
@@ -48,7 +48,7 @@ enum Stage {
 }
 
 impl SnapshotCursor {
-    /// Copies 16 bytes for each session and 24 for each distinct access list. The nodes are shared.
+    /// Copies 16 bytes per session and 24 per distinct ACL. The nodes are shared.
     pub(crate) fn new(tree: &Tree) -> SnapshotCursor {
         let sessions: Vec<_> = tree.sessions.iter().map(|(&id, &timeout)| (id, timeout)).collect();
         SnapshotCursor {
@@ -62,7 +62,7 @@ impl SnapshotCursor {
         }
     }
 
-    /// The next piece, of about `budget` bytes; `None` when all was given.
+    /// Encodes the next chunk of about `budget` bytes. Returns `None` at the end.
     pub fn next_chunk(&mut self, budget: usize) -> Option<Bytes> {
         let mut out = BytesMut::with_capacity(budget.clamp(1 << 10, 1 << 20) + (1 << 10));
         while out.len() < budget.max(1) && !matches!(self.stage, Stage::Over) {
@@ -71,13 +71,13 @@ impl SnapshotCursor {
         (!out.is_empty()).then(|| out.freeze())
     }
 
-    /// From here on, nodes are written with the data and numbers that they have now in `tree`, from which this snapshot was begun. Those
-    /// that were deleted are left out. No server calls this: it gives tests and the simulator the fuzzy snapshots that a server must read.
+    /// Makes the remaining nodes use their current data and Stat in `tree`, the source of this snapshot. Deleted nodes are
+    /// omitted. Only tests and the simulator call this, to produce the fuzzy snapshots that a server must be able to read.
     pub fn make_fuzzy(&mut self, tree: &Tree) {
         (self.later_nodes, self.digest) = (Some(tree.nodes.freeze()), digest_of(tree));
     }
 
-    /// Writes one record, and returns what comes after it.
+    /// Writes one record and returns the next stage.
     fn write_one(&mut self, out: &mut BytesMut) -> Stage {
         match self.stage {
             Stage::Head => {
@@ -114,7 +114,7 @@ impl SnapshotCursor {
         }
     }
 
-    /// False if a fuzzy snapshot leaves the node out, and so everything below it.
+    /// Returns `false` if a fuzzy snapshot omits the node, and therefore its subtree.
     fn write_node(&self, slot: NodeSlot, out: &mut BytesMut) -> bool {
         let original = self.nodes.get(slot as usize);
         let node = self.later_nodes.as_ref().map_or(original, |later| later.get(slot as usize));
@@ -132,9 +132,9 @@ impl SnapshotCursor {
     }
 }
 
-/// A tree that is still catching up with a fuzzy snapshot has no digest that others know. It passes on the one that it expects.
+/// While a tree is replaying over a fuzzy snapshot, its digest is not comparable, so the expected digest is stored instead.
 fn digest_of(tree: &Tree) -> Option<(i64, u64)> {
-    // Nothing was applied yet: Java says nothing then.
+    // Java writes zero if nothing has been applied yet.
     let own = if tree.applied == Position::ZERO { 0 } else { tree.digest };
     tree.settings.digest.then(|| tree.verify.fuzzy_until.unwrap_or((tree.applied.zxid() as i64, own)))
 }
@@ -168,7 +168,7 @@ fn put_buffer(out: &mut BytesMut, bytes: &[u8]) {
     out.put_slice(bytes);
 }
 
-/// What came through the wire or out of a file was counted by 32 bits there, too.
+/// Every length was already limited to 32 bits on the wire or in a file.
 fn count(len: usize) -> i32 {
-    i32::try_from(len).expect("what is counted fits into 32 bits")
+    i32::try_from(len).expect("length fits in i32")
 }

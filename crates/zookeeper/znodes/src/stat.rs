@@ -3,27 +3,27 @@
 /// A node's metadata, as clients see it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Stat {
-    /// The transaction that created it.
+    /// The zxid that created the node.
     pub czxid: i64,
-    /// The transaction that last set its data.
+    /// The zxid that last modified the data.
     pub mzxid: i64,
-    /// When it was created, in milliseconds since 1970, by the leader's clock.
+    /// Creation time on the leader's clock, in milliseconds since the Unix epoch.
     pub ctime: i64,
-    /// When its data was last set, likewise.
+    /// Time of the last data change, in the same form as `ctime`.
     pub mtime: i64,
-    /// How often its data was set.
+    /// Number of changes to the data.
     pub version: i32,
-    /// How often its children changed. On the node itself this counts creations only; clients see twice that number less the
-    /// children that there are (Java: `DataNode.copyStat`).
+    /// Number of changes to the children. The stored value counts only creations; clients see twice that, minus the current
+    /// number of children (Java: `DataNode.copyStat`).
     pub cversion: i32,
-    /// How often its access list was set.
+    /// Number of changes to the ACL.
     pub aversion: i32,
-    /// 0: persistent. Otherwise the session that owns it, or a mark for containers and nodes with a time to live.
+    /// 0 for a persistent node. Otherwise the owning session, or a container or TTL marker.
     pub ephemeral_owner: i64,
     /// Bytes of data.
     pub data_length: i32,
-    /// Children.
+    /// Number of children.
     pub num_children: i32,
-    /// The transaction that last created or deleted a child.
+    /// The zxid that last created or deleted a child.
     pub pzxid: i64,
 }

@@ -1,4 +1,4 @@
-//! Containers that are empty again, and nodes whose time to live is over (Java: `ContainerManager`).
+//! Deletes empty containers and expired TTL nodes (Java: `ContainerManager`).
 
 use crate::nodes::NodeSlot;
 use crate::owner::EphemeralOwner;
@@ -10,16 +10,16 @@ use consensus::Instant;
 use core::ops::Bound;
 use core::time::Duration;
 
-/// Nodes looked at before other work gets its turn.
+/// Number of nodes scanned before yielding to other work.
 const NODES_AT_A_TIME: usize = 1_000;
 
 /// The leader's periodic search for containers and TTL nodes to delete: its schedule and its results.
 #[derive(Debug)]
 pub(crate) struct ContainerSweep {
     interval: Duration,
-    /// So that not all go at once.
+    /// Minimum delay between deletions.
     pause: Duration,
-    /// When to look again, or to go on looking.
+    /// Time at which the next scan starts or the current one continues.
     next_look: Instant,
     looking: Option<SweepCursor>,
     found: VecDeque<String>,
@@ -50,7 +50,7 @@ impl ContainerSweep {
         if self.found.is_empty() { self.next_look } else { self.next_delete }
     }
 
-    /// What is to be deleted now.
+    /// Returns the paths to delete now.
     pub(crate) fn due(&mut self, now: Instant, tree: &Tree) -> Vec<String> {
         if self.found.is_empty() && self.next_look <= now {
             self.look(now, tree);
@@ -60,7 +60,7 @@ impl ContainerSweep {
             && let Some(path) = self.found.pop_front()
         {
             due.push(path);
-            // What was missed is not made up for: the pause is there to spread the load.
+            // Do not catch up on missed intervals: the delay exists to spread the load.
             self.next_delete = now + self.pause;
         }
         due
@@ -91,14 +91,14 @@ fn batch(slots: &BTreeSet<NodeSlot>, after: Option<NodeSlot>) -> Vec<NodeSlot> {
 }
 
 impl Tree {
-    /// Whether a container was used and is empty, or was never used for too long; whether a node's time to live is over.
+    /// Whether the node is childless and is a used container, a container unused for too long, or an expired TTL node.
     fn may_go(&self, slot: NodeSlot) -> bool {
         let node = self.nodes.get(slot);
         let age = self.wall.saturating_sub(node.numbers.mtime);
         let never_used = i64::try_from(self.settings.container_never_used.as_millis()).unwrap_or(i64::MAX);
         node.children() == 0
             && match self.owner(&node.numbers) {
-                // A container that was just made has no children yet.
+                // A newly created container is empty too, but must be kept.
                 EphemeralOwner::Container => node.numbers.cversion > 0 || (never_used != 0 && age > never_used),
                 EphemeralOwner::Ttl(ttl) => ttl != 0 && age > ttl,
                 EphemeralOwner::Nobody | EphemeralOwner::Session(_) => false,

@@ -1,16 +1,16 @@
-//! Strings as Java's servers write them.
+//! Decodes strings written by Java servers.
 //!
 //! ```text
 //!   U+20BB7   UTF-8    f0 a0 ae b7
-//!             Java's   ed a1 82  ed be b7     its two halves in UTF-16, U+D842 and U+DFB7, three bytes each
+//!             Java     ed a1 82  ed be b7     the UTF-16 surrogates U+D842 and U+DFB7, three bytes each
 //! ```
 //!
-//! So does `BinaryOutputArchive.stringToByteBuffer` in files and on every port. Java's own readers take UTF-8, which knows no halves,
-//! and put U+FFFD in the place of each: to Java a name is another one once it was read back. Here it stays what it was.
+//! `BinaryOutputArchive.stringToByteBuffer` uses this encoding in files and on every port. Java's readers expect UTF-8 and
+//! replace each surrogate with U+FFFD, so such names do not round-trip in Java. This decoder preserves them.
 
 use alloc::string::String;
 
-/// A string of ZooKeeper's, be it UTF-8 or as Java writes it. What is neither is replaced, as Java replaces it.
+/// Decodes a string in UTF-8 or Java's encoding. Invalid sequences are replaced as in Java.
 pub fn text(bytes: &[u8]) -> String {
     let mut text = String::new();
     let mut rest = bytes;
@@ -24,7 +24,7 @@ pub fn text(bytes: &[u8]) -> String {
             Err(error) => error,
         };
         let (good, bad) = rest.split_at(error.valid_up_to());
-        text.push_str(core::str::from_utf8(good).expect("looked at a moment ago"));
+        text.push_str(core::str::from_utf8(good).expect("prefix is valid UTF-8"));
         let (character, length) = match (half(bad), bad.get(3..).and_then(half)) {
             (Some(high @ 0xd800..=0xdbff), Some(low @ 0xdc00..=0xdfff)) => (whole(high, low), 6),
             (Some(_), _) => (char::REPLACEMENT_CHARACTER, 3),
@@ -35,7 +35,7 @@ pub fn text(bytes: &[u8]) -> String {
     }
 }
 
-/// The half of a character that stands here by itself.
+/// Decodes a three-byte surrogate at the start of `bytes`.
 fn half(bytes: &[u8]) -> Option<u32> {
     match *bytes {
         [0xed, second @ 0xa0..=0xbf, third @ 0x80..=0xbf, ..] => {
@@ -47,7 +47,7 @@ fn half(bytes: &[u8]) -> Option<u32> {
 
 fn whole(high: u32, low: u32) -> char {
     let beyond = (high - 0xd800) << 10 | (low - 0xdc00);
-    char::from_u32(0x1_0000 + beyond).expect("two halves make a character")
+    char::from_u32(0x1_0000 + beyond).expect("surrogate pair is a valid char")
 }
 
 #[cfg(test)]

@@ -1,14 +1,14 @@
 //! Checks whether a transaction is part of a tree's history.
 //!
-//! Servers that go back to different beginnings all count their transactions from 1 and their epochs, too: by zxids alone their histories
-//! cannot be distinguished. But a node keeps the zxid *and* the leader's clock of the transactions that created it and last set it. Where
-//! both agree it was the same transaction, and so was everything before it.
+//! Independently bootstrapped ensembles all number their transactions and epochs from 1, so zxids alone cannot distinguish their
+//! histories. But a node stores the zxid *and* the leader's timestamp of the transactions that created and last modified it. If
+//! both match, the transaction is the same, and so is all earlier history.
 
 use crate::{Change, Header, Tree, Txn};
 
 impl Tree {
-    /// Whether a node here was created or last set by this transaction. False says nothing: what a transaction did may have been done
-    /// over since, and many leave no such trace.
+    /// Whether this transaction created or last modified a node in the tree. `false` is inconclusive: the change may have been
+    /// overwritten, and many transactions leave no such evidence.
     pub fn bears_trace_of(&self, txn: &Txn) -> bool {
         self.bears_trace(&txn.header, &txn.change)
     }

@@ -1,9 +1,9 @@
-//! Session tracking: when each session expires, and which server its client is connected to. The leader has a tracker for the global
-//! sessions, and each server has one for its local sessions.
+//! Session tracking: when each session expires, and which server its client is connected to. The leader has a tracker for the
+//! global sessions, and each server has one for its local sessions.
 //!
-//! Java: `SessionTrackerImpl` over `ExpiryQueue`. A session expires at the first multiple of tickTime after its time-out: so all that
-//! expire together are looked at once. A sign of life only changes the time at which
-//! the session expires. It moves to a later bucket when its old one is due.
+//! Java: `SessionTrackerImpl` over `ExpiryQueue`. A session expires at the first multiple of tickTime after its timeout, so
+//! expiries are processed in buckets. A touch only updates the expiry time. The session moves to a later bucket lazily, when its
+//! current bucket is due.
 
 use crate::ErrorCode;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use core::time::Duration;
 pub struct SessionTracker {
     tick: Duration,
     sessions: BTreeMap<i64, TrackedSession>,
-    /// When to look at which sessions.
+    /// Sessions by the time of their next expiry check.
     buckets: BTreeMap<Instant, BTreeSet<i64>>,
 }
 
@@ -24,29 +24,29 @@ pub struct SessionTracker {
 struct TrackedSession {
     timeout: i32,
     expires: Instant,
-    /// The bucket that it is in. Never later than `expires`.
+    /// The session's current bucket. Never later than `expires`.
     bucket: Instant,
-    /// It was decided that it ends.
+    /// Whether the session has expired or is being closed.
     closing: bool,
-    /// Which server its client talks to, once that is known.
+    /// The server that the client is connected to, if known.
     owner: Option<NodeId>,
 }
 
 impl SessionTracker {
-    /// There are none. `tick`: sessions expire in steps of this length.
+    /// Creates an empty tracker. `tick` is the expiry granularity.
     pub fn new(tick: Duration) -> SessionTracker {
         SessionTracker { tick: tick.max(Duration::from_millis(1)), sessions: BTreeMap::new(), buckets: BTreeMap::new() }
     }
 
-    /// There is such a session, and it was heard from now.
+    /// Adds a session if it is not tracked yet, and restarts its timeout.
     pub fn track(&mut self, now: Instant, id: i64, timeout: i32) {
         let (expires, bucket) = (self.expiry(now, timeout), Instant::NEVER);
         self.sessions.entry(id).or_insert(TrackedSession { timeout, expires, bucket, closing: false, owner: None });
         self.postpone(id, expires);
     }
 
-    /// Records that a session was heard from and has this much time left. The report may be old: another server may have heard from the
-    /// session since.
+    /// Applies a reported touch with `remaining_ms` left. Never shortens the timeout: the report may be stale, and another server
+    /// may have seen later activity.
     pub fn hear(&mut self, now: Instant, id: i64, left: i32) {
         let expires = self.expiry(now, left);
         if self.sessions.get(&id).is_some_and(|session| !session.closing && session.expires < expires) {
@@ -54,7 +54,7 @@ impl SessionTracker {
         }
     }
 
-    /// Its client has come with it just now; false if it does not live.
+    /// Restarts a session's timeout when its client reconnects. Returns `false` if the session is not live.
     pub fn touch(&mut self, now: Instant, id: i64, timeout: i32) -> bool {
         let lives = self.sessions.get(&id).is_some_and(|session| !session.closing);
         if lives {
@@ -63,7 +63,7 @@ impl SessionTracker {
         lives
     }
 
-    /// Its client talks to `owner` now.
+    /// Records that the session's client is now connected to `owner`.
     pub(crate) fn set_owner(&mut self, id: i64, owner: NodeId) -> Result<(), ErrorCode> {
         match self.sessions.get_mut(&id) {
             Some(session) if !session.closing => {
@@ -74,54 +74,55 @@ impl SessionTracker {
         }
     }
 
-    /// Whether it may ask for something through `from` (Java: `LeaderSessionTracker.checkSession`). Who comes first after an election
-    /// owns it.
+    /// Checks that the session is live and owned by `from` (Java: `LeaderSessionTracker.checkSession`). After an election, the
+    /// first server to send a request becomes the owner.
     pub(crate) fn check(&mut self, id: i64, from: NodeId) -> Result<(), ErrorCode> {
         let session = self.sessions.get_mut(&id).filter(|session| !session.closing).ok_or(ErrorCode::SessionExpired)?;
         if *session.owner.get_or_insert(from) == from { Ok(()) } else { Err(ErrorCode::SessionMoved) }
     }
 
-    /// How many there are.
+    /// Number of tracked sessions.
     pub fn len(&self) -> usize {
         self.sessions.len()
     }
 
-    /// Whether there are none.
+    /// Whether no sessions are tracked.
     pub fn is_empty(&self) -> bool {
         self.sessions.is_empty()
     }
 
-    /// Whether there is such a session, be it one that ends.
+    /// Whether the session is tracked, even if it is closing.
     pub fn knows(&self, id: i64) -> bool {
         self.sessions.contains_key(&id)
     }
 
-    /// It ends: nothing more is to come of it.
+    /// Marks a session as closing, so that its later requests are rejected.
     pub(crate) fn close(&mut self, id: i64) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.closing = true;
         }
     }
 
-    /// It is gone.
+    /// Stops tracking a session.
     pub fn remove(&mut self, id: i64) {
         if let Some(session) = self.sessions.remove(&id) {
             self.leave_bucket(id, session.bucket);
         }
     }
 
-    /// When to look again.
+    /// Time of the next expiry check.
     pub(crate) fn deadline(&self) -> Instant {
         self.buckets.keys().next().copied().unwrap_or(Instant::NEVER)
     }
 
-    /// Those that have expired. Who is not gone after another time-out is named again: the first attempt was lost.
+    /// Returns the expired sessions. A session that is still tracked after another timeout is returned again, because the first
+    /// closeSession was lost.
     pub fn expire(&mut self, now: Instant) -> Vec<i64> {
         let mut expired = Vec::new();
         while self.deadline() <= now {
             let (due, ids) = self.buckets.pop_first().expect("a bucket is due");
             for id in ids {
-                let session = self.sessions.get_mut(&id).expect("a bucket holds sessions that there are");
+                let session = self.sessions.get_mut(&id).expect("bucketed session is tracked");
                 session.bucket = Instant::NEVER;
                 let timeout = session.timeout;
                 let mut expires = session.expires;
@@ -136,7 +137,7 @@ impl SessionTracker {
         expired
     }
 
-    /// When which sessions would expire: what `dump` shows of a leader.
+    /// Sessions grouped by expiry time, as `dump` reports them on the leader.
     pub fn expiries(&self) -> BTreeMap<Instant, Vec<i64>> {
         let mut expiries: BTreeMap<Instant, Vec<i64>> = BTreeMap::new();
         for (&id, session) in &self.sessions {
@@ -146,7 +147,7 @@ impl SessionTracker {
     }
 
     fn postpone(&mut self, id: i64, expires: Instant) {
-        let session = self.sessions.get_mut(&id).expect("a session that is tracked");
+        let session = self.sessions.get_mut(&id).expect("session is tracked");
         session.expires = expires;
         if expires < session.bucket {
             let bucket = core::mem::replace(&mut session.bucket, expires);
@@ -194,7 +195,7 @@ mod tests {
         assert_eq!(tracker.expire(at(7_999)), vec![]);
         assert_eq!(tracker.deadline(), at(8_000));
         assert_eq!(tracker.expire(at(8_000)), vec![7]);
-        assert!(!tracker.touch(at(8_000), 7, 4_000), "what has expired does not come back");
+        assert!(!tracker.touch(at(8_000), 7, 4_000), "an expired session cannot be revived");
         assert_eq!(tracker.check(7, ME), Err(ErrorCode::SessionExpired));
     }
 
@@ -222,7 +223,7 @@ mod tests {
         let mut tracker = SessionTracker::new(TICK);
         tracker.track(at(0), 7, 500);
         assert!(tracker.touch(at(600), 7, 500));
-        // What it said at 450, to another server.
+        // A delayed report of activity on another server at 450 ms.
         tracker.hear(at(900), 7, 50);
         assert_eq!(tracker.expire(at(1_000)), vec![]);
         tracker.hear(at(1_900), 7, 200);

@@ -1,4 +1,4 @@
-//! The state machine itself.
+//! The tree state machine.
 
 use crate::acls::{AclKey, Acls, anyone};
 use crate::digest::{self, StoredStat};
@@ -25,12 +25,12 @@ pub struct Tree {
     pub(crate) settings: Settings,
     pub(crate) applied: Position,
     pub(crate) now: Instant,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub(crate) wall: i64,
 
     pub(crate) nodes: Nodes,
     pub(crate) acls: Acls,
-    /// Who lives, and the time-out in milliseconds.
+    /// Live sessions and their timeouts in milliseconds.
     pub(crate) sessions: BTreeMap<i64, i32>,
     pub(crate) ephemerals: BTreeMap<i64, PathSet>,
     pub(crate) containers: BTreeSet<NodeSlot>,
@@ -43,11 +43,11 @@ pub struct Tree {
 
     pub(crate) outlook: PendingChanges,
     pub(crate) leading: Option<LeaderExpiryState>,
-    /// What the leader's server says of the ensemble.
+    /// The ensemble state, supplied by the leader's server.
     pub(crate) servers: Option<EnsembleState>,
-    /// The last reconfig that this leader has prepared. `servers` may be older, and know nothing of it.
+    /// The last reconfig prepared by this leader. `ensemble` may not reflect it yet.
     pub(crate) prepared_reconfig: Position,
-    /// How many requests of the leader's own there were.
+    /// Number of leader-initiated requests so far.
     pub(crate) own_requests: i32,
 }
 
@@ -57,25 +57,24 @@ pub(crate) struct LeaderExpiryState {
     pub(crate) tracker: SessionTracker,
     pub(crate) sweep: ContainerSweep,
     pub(crate) ended: EndedSessions,
-    /// The sessions that expired last, with their time-outs.
+    /// Sessions that expired in the last check, with their timeouts.
     pub(crate) expired: Vec<(i64, i32)>,
 }
 
 impl Tree {
-    /// A fresh tree, as a server without any data has it: the root, `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config`.
+    /// Creates the initial tree: the root, `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config`.
     pub fn new(settings: Settings) -> Tree {
         let mut tree = Tree::bare(settings, StoredStat { content: digest::content("/", &[]), ..StoredStat::default() });
-        // Java: `DataTree.addConfigNode` restricts the list by `setACL(.., -1)`, which leaves its mark in aversion.
+        // Java: `DataTree.addConfigNode` restricts the ACL with `setACL(.., -1)`, which sets aversion to -1.
         let reading = tree.acls.acquire(vec![anyone(Permissions::READ)]);
         for (path, aversion, acl) in [(ZOOKEEPER, 0, AclKey::OPEN), (QUOTA, 0, AclKey::OPEN), (CONFIG, -1, reading)] {
             let numbers = StoredStat { aversion, content: digest::content(path, &[]), ..StoredStat::default() };
-            let parent = tree.nodes.find(path::parent(path).expect("not the root")).expect("parents come first");
+            let parent = tree.nodes.find(path::parent(path).expect("path has a parent")).expect("parent was created first");
             tree.attach(Node::new(path.into(), Some(&[]), numbers, acl), parent);
         }
         tree
     }
 
-    /// A root and nothing else.
     pub(crate) fn bare(settings: Settings, root: StoredStat) -> Tree {
         let seed = settings.hash_seed;
         let root = Node::new("/".into(), Some(&[]), root, AclKey::OPEN);
@@ -103,12 +102,12 @@ impl Tree {
         }
     }
 
-    /// How it was set up.
+    /// The tree's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
 
-    /// A node's numbers, as clients see them.
+    /// Returns a node's Stat, as clients see it.
     pub fn stat(&self, path: &str) -> Option<Stat> {
         self.nodes.find(path).map(|slot| self.stat_of(slot))
     }
@@ -139,7 +138,7 @@ impl Tree {
         EphemeralOwner::of(numbers.owner, self.settings.extended_types)
     }
 
-    /// Puts a node below its parent, and into every account.
+    /// Inserts a node under its parent, and updates the size, digest and owner indexes.
     pub(crate) fn attach(&mut self, node: Node, parent: NodeSlot) -> NodeSlot {
         let (path, owner) = (node.path.clone(), self.owner(&node.numbers));
         self.data_size += (path.len() + node.data_length()) as u64;
@@ -160,7 +159,7 @@ impl Tree {
         slot
     }
 
-    /// Takes a node without children out of the tree and out of every account.
+    /// Removes a leaf node, releases its ACL, and updates the size, digest and owner indexes.
     pub(crate) fn detach(&mut self, slot: NodeSlot) {
         let node = self.nodes.get(slot);
         let (path, numbers, acl) = (node.path.clone(), node.numbers, node.acl);
@@ -187,7 +186,7 @@ impl Tree {
         self.nodes.remove(slot);
     }
 
-    /// Changes a node's numbers, and the digest with them.
+    /// Modifies a node's Stat and updates the tree digest.
     pub(crate) fn renumber(&mut self, slot: NodeSlot, change: impl FnOnce(&mut StoredStat)) {
         let node = self.nodes.get_mut(slot);
         let before = node.numbers;
@@ -210,7 +209,7 @@ impl Tree {
         }
     }
 
-    /// The root's slot has two paths: all others are found by their own.
+    /// Returns the parent's slot. The root is its own parent.
     pub(crate) fn parent_of(&self, path: &str) -> Option<NodeSlot> {
         if path == "/" {
             // Java: the root's parent is "", which is the root.
@@ -220,7 +219,7 @@ impl Tree {
     }
 }
 
-/// Not node by node.
+/// Prints a summary instead of every node.
 impl fmt::Debug for Tree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Tree({} nodes, {} sessions, at {})", self.nodes.len(), self.sessions.len(), self.applied)

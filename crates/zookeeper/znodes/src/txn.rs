@@ -9,35 +9,34 @@ use consensus::Position;
 /// A transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Txn {
-    /// Whose it is, where it stands, and when it was prepared.
+    /// The session, position and timestamp.
     pub header: Header,
-    /// What it changes.
+    /// The change to apply.
     pub change: Change,
-    /// The tree's digest after it, if the leader said so.
+    /// The tree digest after this transaction, if the leader included it.
     pub digest: Option<TreeDigest>,
 }
 
 /// A transaction's header: its session, its position, and when it was prepared.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Header {
-    /// The session.
+    /// Session id.
     pub session: i64,
-    /// The client's number for it.
+    /// The client-assigned request id.
     pub cxid: i32,
-    /// Its zxid.
+    /// The transaction's zxid.
     pub position: Position,
-    /// The leader's wall clock, in milliseconds since 1970.
+    /// The leader's wall clock, in milliseconds since the Unix epoch.
     pub time: i64,
-    /// What it is.
+    /// The transaction type.
     pub kind: TxnOpCode,
 }
 
-/// The number of the operation in a transaction's header, which decides how the client is answered: `create` and `create2` change
-/// the tree alike.
+/// The opcode in a transaction header. It determines the reply format: for example, `create` and `create2` make the same change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct TxnOpCode(pub i32);
 
-#[expect(missing_docs, reason = "the names are ZooKeeper's own (ZooDefs.OpCode)")]
+#[expect(missing_docs, reason = "names mirror ZooDefs.OpCode")]
 impl TxnOpCode {
     pub const CREATE: TxnOpCode = TxnOpCode(1);
     pub const DELETE: TxnOpCode = TxnOpCode(2);
@@ -55,83 +54,83 @@ impl TxnOpCode {
     pub const CLOSE_SESSION: TxnOpCode = TxnOpCode(-11);
 }
 
-/// What a transaction changes.
+/// The effect of a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
-    /// A session begins.
+    /// Creates a session.
     CreateSession {
-        /// Its time-out in milliseconds.
+        /// Session timeout in milliseconds.
         timeout: i32,
     },
-    /// A session ends, and its ephemeral nodes with it.
+    /// Closes a session and deletes its ephemeral nodes.
     CloseSession {
-        /// Those that the leader knew of. Others that the session owns go, too.
+        /// The ephemeral nodes known to the leader. Any others that the session owns are also deleted.
         paths: Vec<String>,
     },
-    /// A node is created. The header's kind tells of which sort it is.
+    /// Creates a node. The header's opcode determines the node type.
     Create {
-        /// Where, with its counter if it is sequential.
+        /// The node's path, including any sequence suffix.
         path: String,
-        /// Its data.
+        /// The node's data.
         data: Option<Bytes>,
-        /// Its access list, with `auth` spelled out.
+        /// The node's ACL, with `auth` expanded.
         acl: Vec<Acl>,
-        /// It belongs to the header's session.
+        /// Whether the header's session owns the node.
         ephemeral: bool,
-        /// The parent's cversion afterwards. −1: one more than before (transactions of ZooKeeper before 3.3).
+        /// The parent's new cversion. −1 means increment it (ZooKeeper before 3.3).
         parent_cversion: i32,
-        /// Its time to live in milliseconds (createTTL only).
+        /// TTL in milliseconds (createTTL only).
         ttl: Option<i64>,
     },
-    /// A node is deleted (delete, deleteContainer).
+    /// Deletes a node (delete, deleteContainer).
     Delete {
-        /// Which.
+        /// The node's path.
         path: String,
     },
-    /// A node's data is set (setData, reconfig).
+    /// Sets a node's data (setData, reconfig).
     SetData {
-        /// Whose.
+        /// The node's path.
         path: String,
-        /// The data.
+        /// The new data.
         data: Option<Bytes>,
-        /// Its version afterwards.
+        /// The new data version.
         version: i32,
     },
-    /// A node's access list is set.
+    /// Sets a node's ACL.
     SetAcl {
-        /// Whose.
+        /// The node's path.
         path: String,
-        /// The list.
+        /// The new ACL.
         acl: Vec<Acl>,
-        /// The list's version afterwards.
+        /// The new ACL version.
         version: i32,
     },
-    /// A node was found at a version. Within a multi only.
+    /// A successful version check. Only valid in a multi.
     Check {
-        /// Which.
+        /// The node's path.
         path: String,
         /// The version.
         version: i32,
     },
-    /// Nothing is changed: the request was refused.
+    /// A rejected request, which changes nothing.
     Error {
-        /// Why. A number, since a Java leader may know more of them.
+        /// The error code. Kept as an integer because a Java leader may send unknown codes.
         code: i32,
     },
-    /// Several at once.
+    /// Applies several changes atomically.
     Multi(Vec<(TxnOpCode, Change)>),
 }
 
 /// A digest of the whole tree.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TreeDigest {
-    /// How it was computed: 2.
+    /// The algorithm version, normally 2.
     pub version: i32,
-    /// The sum.
+    /// The digest value.
     pub value: u64,
 }
 
 impl TreeDigest {
-    /// The version that this is: a wrapping sum of CRC-32s.
+    /// The supported algorithm: a wrapping sum of CRC-32s.
     pub const VERSION: i32 = 2;
 }

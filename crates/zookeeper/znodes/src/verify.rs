@@ -7,7 +7,7 @@ use consensus::Position;
 /// not repaired: like Java's servers, this one keeps running.
 #[derive(Debug, Default)]
 pub(crate) struct DigestCheck {
-    /// A fuzzy snapshot was restored: not before this zxid is the tree that of any one moment, and then it has this digest.
+    /// After restoring a fuzzy snapshot: the zxid at which the tree becomes consistent, and its expected digest there.
     pub(crate) fuzzy_until: Option<(i64, u64)>,
     pub(crate) mismatches: u64,
     pub(crate) first_mismatch: Option<Position>,
@@ -20,7 +20,7 @@ const LOG_EVERY: u64 = 128;
 const LOG_LIMIT: usize = 1_024;
 
 impl DigestCheck {
-    /// Compares the tree's digest at `position` with `told`, the digest that the leader sent.
+    /// Compares the tree digest at `position` with the one that the leader sent.
     pub(crate) fn check(&mut self, position: Position, digest: u64, told: Option<u64>) {
         let zxid = position.zxid() as i64;
         let told = match self.fuzzy_until {

@@ -1,8 +1,8 @@
-//! Watches on nodes. Not replicated: every server keeps the watches of its own clients.
+//! Watches on nodes. They are not replicated: each server tracks its own clients' watches.
 //!
-//! There are two tables, as in Java's `DataTree`: exists and getData watch in `data`, getChildren in `children`. A standard watch
-//! is gone once it has fired; a persistent one stays and stands in both tables; a persistent recursive one stands in `data` at its
-//! base and hears of every node at or below it, but never that children changed: it hears of the children themselves.
+//! There are two tables, as in Java's `DataTree`: `data` for exists and getData, and `children` for getChildren. A standard watch
+//! is removed when it fires. A persistent watch is kept, and is registered in both tables. A persistent recursive watch is
+//! registered in `data` at its base path. It fires for every node in that subtree, and therefore gets no children-changed events.
 
 mod fire;
 mod table;
@@ -13,7 +13,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use table::{WatchMode, WatchTable};
 
-/// The watches of one server's clients. `W` names a watcher, which is a connection.
+/// The watches of one server's clients. `W` identifies a watcher, which is a connection.
 #[derive(Clone, Debug)]
 pub struct Watches<W: Ord + Copy> {
     data: WatchTable<W>,
@@ -25,12 +25,12 @@ pub struct Watches<W: Ord + Copy> {
 pub enum AddMode {
     /// 0: the node and the list of its children.
     Persistent,
-    /// 1: the node and all below it.
+    /// 1: the node and all its descendants.
     PersistentRecursive,
 }
 
 impl AddMode {
-    /// The mode with the wire's number.
+    /// Looks up a mode by its wire code.
     pub fn from_number(number: i32) -> Option<AddMode> {
         match number {
             0 => Some(AddMode::Persistent),
@@ -40,23 +40,23 @@ impl AddMode {
     }
 }
 
-/// Which watches checkWatches and removeWatches are about.
+/// Selects the watches for checkWatches and removeWatches.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WatcherType {
-    /// 1: those of getChildren.
+    /// 1: watches set by getChildren.
     Children,
-    /// 2: those of getData and exists.
+    /// 2: watches set by getData and exists.
     Data,
-    /// 3: whichever there are.
+    /// 3: watches of any type.
     Any,
-    /// 4: persistent ones.
+    /// 4: persistent watches.
     Persistent,
-    /// 5: persistent recursive ones.
+    /// 5: persistent recursive watches.
     PersistentRecursive,
 }
 
 impl WatcherType {
-    /// The type with the wire's number.
+    /// Looks up a type by its wire code.
     pub fn from_number(number: i32) -> Option<WatcherType> {
         match number {
             1 => Some(WatcherType::Children),
@@ -72,11 +72,11 @@ impl WatcherType {
 /// The counts that `wchs` reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WatchSummary {
-    /// Watchers that watch something.
+    /// Watchers with at least one watch.
     pub watchers: usize,
     /// Paths with at least one watch.
     pub paths: usize,
-    /// Watches.
+    /// Total number of watches.
     pub watches: usize,
 }
 
@@ -87,22 +87,22 @@ impl<W: Ord + Copy> Default for Watches<W> {
 }
 
 impl<W: Ord + Copy> Watches<W> {
-    /// Nobody watches anything.
+    /// Creates empty watch tables.
     pub fn new() -> Watches<W> {
         Watches { data: WatchTable::new(), children: WatchTable::new() }
     }
 
-    /// exists and getData: tell `watcher` once, when `path` is created, deleted or given other data.
+    /// Sets a one-shot watch that fires when `path` is created, deleted or modified (exists, getData).
     pub fn watch_data(&mut self, path: &str, watcher: W) {
         self.data.add(path, watcher, WatchMode::Standard);
     }
 
-    /// getChildren: tell `watcher` once, when a child of `path` comes or goes, or `path` itself goes.
+    /// Sets a one-shot watch that fires when a child of `path` is created or deleted, or `path` is deleted (getChildren).
     pub fn watch_children(&mut self, path: &str, watcher: W) {
         self.children.add(path, watcher, WatchMode::Standard);
     }
 
-    /// addWatch.
+    /// Sets a persistent watch (addWatch).
     pub fn add(&mut self, path: &str, watcher: W, mode: AddMode) {
         match mode {
             AddMode::Persistent => {
@@ -113,7 +113,7 @@ impl<W: Ord + Copy> Watches<W> {
         }
     }
 
-    /// checkWatches: whether there is such a watch (Java: `DataTree.containsWatcher`). If not, the answer is NOWATCHER.
+    /// checkWatches: whether a matching watch exists (Java: `DataTree.containsWatcher`). If not, the reply is NOWATCHER.
     pub fn contains(&self, path: &str, watcher: W, which: WatcherType) -> bool {
         match which {
             WatcherType::Children => self.children.contains(path, watcher, Some(WatchMode::Standard)),
@@ -124,7 +124,7 @@ impl<W: Ord + Copy> Watches<W> {
         }
     }
 
-    /// removeWatches: whether there was such a watch (Java: `DataTree.removeWatch`). If not, the answer is NOWATCHER.
+    /// removeWatches: returns whether a matching watch existed (Java: `DataTree.removeWatch`). If not, the reply is NOWATCHER.
     pub fn remove(&mut self, path: &str, watcher: W, which: WatcherType) -> bool {
         match which {
             WatcherType::Children => self.children.remove(path, watcher, Some(WatchMode::Standard)),
@@ -141,34 +141,34 @@ impl<W: Ord + Copy> Watches<W> {
         of_children || of_data
     }
 
-    /// The watcher is gone: takes up to `most` of its watches away, and says how many. There are no more if that is less than `most`;
-    /// until then they may fire.
+    /// Removes up to `limit` watches of a disconnected watcher, and returns the number removed. A result below `limit` means that
+    /// none remain. Remaining watches can still fire.
     pub fn forget(&mut self, watcher: W, most: usize) -> usize {
         let of_data = self.data.forget(watcher, most);
         of_data + self.children.forget(watcher, most - of_data)
     }
 
-    /// Watches in both tables: `mntr`'s zk_watch_count.
+    /// Number of watches in both tables (zk_watch_count in `mntr`).
     pub fn len(&self) -> usize {
         self.data.len() + self.children.len()
     }
 
-    /// Whether nobody watches anything.
+    /// Whether there are no watches.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// `wchs`. Like Java's words it counts the data table only.
+    /// Counts for `wchs`. As in Java, only data watches are included.
     pub fn summary(&self) -> WatchSummary {
         WatchSummary { watchers: self.data.by_watcher().len(), paths: self.data.paths(), watches: self.data.len() }
     }
 
-    /// `wchc`: who watches what, of the data table.
+    /// Data watches grouped by watcher, for `wchc`.
     pub fn by_watcher(&self) -> &BTreeMap<W, BTreeSet<Arc<str>>> {
         self.data.by_watcher()
     }
 
-    /// `wchp`: what is watched by whom, of the data table; what stands behind a path, if one is named.
+    /// Data watches grouped by path, for `wchp`. Starts after the path `after`, if given.
     pub fn by_path(&self, behind: Option<&str>) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
         self.data.by_path(behind)
     }

@@ -1,4 +1,4 @@
-//! ZooKeeper's state machine from outside.
+//! Integration tests of the ZooKeeper state machine.
 
 mod model;
 mod reads;

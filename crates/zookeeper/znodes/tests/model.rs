@@ -1,4 +1,4 @@
-//! Random histories against a model that is too simple to be wrong.
+//! Checks random histories against a simple reference model.
 
 use crate::support::model::Model;
 use crate::support::{Leader, ME, entry};
@@ -6,7 +6,7 @@ use consensus::StateMachine;
 use proptest::prelude::*;
 use znodes::{Acl, CreateMode, Permissions, Settings, Tree, WriteOp};
 
-/// One request of one of three sessions.
+/// A request from one of three sessions.
 #[derive(Clone, Debug)]
 struct Ask {
     session: i64,
@@ -19,12 +19,12 @@ fn path() -> impl Strategy<Value = String> {
     prop::sample::select(&PATHS[..]).prop_map(String::from)
 }
 
-/// Nothing but the root's own name would be wrong here: what paths may look like is tested elsewhere.
+/// Any test path except the root. Path validation is tested elsewhere.
 fn below_the_root() -> impl Strategy<Value = String> {
     prop::sample::select(&PATHS[..7]).prop_map(String::from)
 }
 
-/// Usually everybody may do everything.
+/// Generates mostly open ACLs.
 fn acl() -> impl Strategy<Value = Vec<Acl>> {
     prop_oneof![12 => Just(31), 1 => 0..32].prop_map(|allowed| vec![entry(Permissions(allowed), "world", "anyone")])
 }
@@ -70,11 +70,11 @@ fn ask() -> impl Strategy<Value = Ask> {
     (1..4_i64, op).prop_map(|(session, op)| Ask { session, op })
 }
 
-/// Three sessions, then whatever comes.
+/// Creates three sessions, followed by random requests.
 fn history() -> impl Strategy<Value = Vec<Ask>> {
     prop::collection::vec(ask(), 1..60).prop_map(|asks| {
         let begin = (1..4).map(|session| Ask { session, op: WriteOp::CreateSession { timeout: 5_000 } });
-        // A session that ended does not begin again under its number.
+        // The id of a closed session is never reused.
         let mut ended = std::collections::BTreeSet::new();
         begin
             .chain(asks)
@@ -212,8 +212,8 @@ proptest! {
 
     #[test]
     fn a_fuzzy_snapshot_of_javas_comes_out_right_too(history in history(), begin in 0..30_usize) {
-        // Java may write nodes that were created, and lists that were set, after the snapshot was begun: as if everything had been
-        // written at its end.
+        // A Java snapshot may include nodes and ACLs from after its start. Simulate one in which everything was written at the
+        // end.
         let mut leader = leader();
         for ask in &history {
             let _outcome = leader.ask_as(ask.session, &[], ask.op.clone());

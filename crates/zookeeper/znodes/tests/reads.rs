@@ -1,4 +1,4 @@
-//! What reads answer, and quotas, which are read like any other node.
+//! Tests of reads and quotas.
 
 use crate::support::{Leader, create, delete, entry, id, open, set, set_acl};
 use znodes::{AuthSchemes, ClientInfo, ErrorCode, MultiOpResult, OpResponse, Permissions, QueryOp, Settings};
@@ -77,7 +77,7 @@ fn digests_are_masked_for_whoever_may_not_set_them() {
     assert_eq!(leader.read_as(&[id("digest", "bob:hash")], get.clone()), Ok(OpResponse::Acl { acl: acl.clone(), stat }));
     let masked = vec![entry(Permissions::ALL, "digest", "bob:x"), acl[1].clone()];
     assert_eq!(leader.read_as(&[id("ip", "10.1.1.1")], get), Ok(OpResponse::Acl { acl: masked, stat }));
-    // The nodes that every tree begins with are open to all but one.
+    // All initial nodes have an open ACL, except /zookeeper/config.
     let stat = leader.stat("/zookeeper");
     assert_eq!(leader.read(QueryOp::GetAcl { path: "/zookeeper".into() }), Ok(OpResponse::Acl { acl: open(), stat }));
     assert_eq!(leader.ask(set("/zookeeper/config", "", -1)), Err(ErrorCode::NoAuth));
@@ -113,7 +113,7 @@ fn a_multi_read_answers_each_on_its_own() {
     assert_eq!(leader.read(QueryOp::MultiRead(vec![QueryOp::WhoAmI])), Err(ErrorCode::MarshallingError));
 }
 
-/// As zkCli's setquota does it.
+/// Mimics zkCli's setquota.
 fn set_quota(leader: &mut Leader, path: &str, limits: &str) {
     leader.ask(create(&format!("/zookeeper/quota{path}"), "")).unwrap();
     leader.ask(create(&format!("/zookeeper/quota{path}/zookeeper_limits"), limits)).unwrap();
@@ -134,7 +134,7 @@ fn usage_is_counted_from_the_quotas_beginning() {
     assert_eq!(leader.data(stats), "count=3,bytes=3");
     leader.ask(delete("/a/c", -1)).unwrap();
     assert_eq!(leader.data(stats), "count=2,bytes=2");
-    assert_eq!(leader.stat(stats).version, version, "nothing but the data changes");
+    assert_eq!(leader.stat(stats).version, version, "usage updates do not change the version");
     assert_eq!(leader.tree.quotas().collect::<Vec<_>>(), ["/a"]);
     let mut reloaded = Leader::with(leader.reloaded());
     assert_eq!(reloaded.data(stats), "count=2,bytes=2");

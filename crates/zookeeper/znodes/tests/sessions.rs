@@ -1,4 +1,4 @@
-//! Sessions begin, move, expire and end; containers and nodes with a time to live go by themselves.
+//! Tests of the session lifecycle, and of automatic deletion of containers and TTL nodes.
 
 use crate::support::{Leader, ME, SESSION, create, create_as, delete, ephemeral, set};
 use consensus::{Instant, NodeId, SessionNote, StateMachine};
@@ -27,7 +27,7 @@ fn a_session_takes_its_ephemeral_nodes_along() {
     assert_eq!(leader.stat("/3").ephemeral_owner, 7);
     assert_eq!(leader.tree.ephemerals_count(), 2);
     leader.events.clear();
-    // One more is still on its way when the session's end is prepared, and one less.
+    // One create and one delete are still pending when closeSession is prepared.
     let request = leader.request(7, &[], ephemeral("/a/4"));
     let more = leader.prepare(ME, request);
     let request = leader.request(7, &[], delete("/a/2", -1));
@@ -76,7 +76,7 @@ fn nothing_more_comes_of_a_session_that_is_closing() {
     assert_eq!(leader.apply(late), Err(ErrorCode::SessionExpired));
     assert_eq!(leader.ask(create("/later", "")), Err(ErrorCode::SessionExpired));
     assert_eq!(leader.ask(ephemeral("/later")), Err(ErrorCode::SessionExpired));
-    // To end what has ended does no harm: a client may ask twice.
+    // closeSession is idempotent, because a client may retry it.
     assert_eq!(leader.ask(WriteOp::CloseSession), Ok(OpResponse::SessionClosed));
 }
 
@@ -92,7 +92,7 @@ fn a_session_lives_where_its_client_came_to_last() {
     let moved = leader.prepare(OTHER, request);
     assert!(leader.apply(moved).is_ok());
     assert_eq!(leader.ask(create("/b", "")), Err(ErrorCode::SessionMoved));
-    // As an operation of a multi, too, it is the connection that fails.
+    // Even inside a multi, SessionMoved fails the whole request.
     assert_eq!(leader.ask(WriteOp::Multi(vec![create("/b", "")])), Err(ErrorCode::SessionMoved));
     let ask = SessionNote::Revalidate { session: 99, timeout: 10_000 };
     assert_eq!(leader.hear(OTHER, ask), Some(SessionNote::Revalidated { session: 99, valid: false }));
@@ -104,7 +104,7 @@ fn who_is_not_heard_of_expires_at_the_tick_after_the_time_out() {
     leader.ask(ephemeral("/e")).unwrap();
     leader.wait(9_000);
     leader.hear(OTHER, SessionNote::Touched(vec![(SESSION, 10_000), (99, 10_000)]));
-    // The bucket was made for 12 s; the session was heard of since.
+    // The session's bucket is due at 12 s, but the session has been touched since.
     leader.wait(10_000);
     assert_eq!(leader.time(), vec![]);
     assert_eq!(leader.tree.deadline(), Instant::from_nanos(20_000_000_000));
@@ -124,7 +124,7 @@ fn a_new_leader_gives_everybody_the_whole_time_out() {
     leader.tree.lead(leader.now);
     leader.wait(10_000);
     assert_eq!(leader.time(), vec![]);
-    // Whoever asks first owns the session now.
+    // The first server to send a request becomes the session's owner.
     let request = leader.request(SESSION, &[], create("/a", ""));
     let txn = leader.prepare(OTHER, request);
     assert!(leader.apply(txn).is_ok());
@@ -162,7 +162,7 @@ fn a_container_goes_when_its_last_child_has_gone() {
     let mut leader = leader();
     leader.ask(create_as("/c", "", CreateMode::Container)).unwrap();
     leader.ask(create_as("/new", "", CreateMode::Container)).unwrap();
-    assert_eq!(leader.stat("/c").ephemeral_owner, 0, "clients are not told");
+    assert_eq!(leader.stat("/c").ephemeral_owner, 0, "the container marker is hidden from clients");
     leader.ask(create("/c/x", "")).unwrap();
     let keep_alive = |leader: &mut Leader| {
         for _ in 0..12 {
@@ -176,7 +176,7 @@ fn a_container_goes_when_its_last_child_has_gone() {
     keep_alive(&mut leader);
     assert_eq!(leader.time(), vec![Ok(OpResponse::Deleted)]);
     assert_eq!(leader.tree.stat("/c"), None);
-    // It was never used.
+    // This container never had a child.
     assert!(leader.tree.stat("/new").is_some());
 }
 
@@ -264,7 +264,7 @@ fn time_to_live_looks_like_a_session_where_extended_types_are_off() {
     assert_eq!(plain.stat("/t").unwrap().ephemeral_owner as u64, 0xff00_0000_0000_0001);
 }
 
-/// Whoever took their mark for a dead session deleted them from the whole ensemble.
+/// Regression test: a leader that mistook the TTL marker for a dead session deleted the nodes on all servers.
 #[test]
 fn no_leader_ends_nodes_with_a_time_to_live_as_a_session() {
     let mut leader = leader();
@@ -276,7 +276,7 @@ fn no_leader_ends_nodes_with_a_time_to_live_as_a_session() {
     assert_eq!(plain.unrecognized_ttl(), Some("/year"));
     let mut leader = Leader::with(plain);
     leader.wait(3_600_000);
-    // The session that nobody was heard of is all that ends.
+    // Only the idle session expires.
     assert_eq!(leader.time().len(), 1);
     assert!(leader.tree.stat("/year").is_some() && leader.tree.stat("/longest").is_some());
 }
@@ -288,14 +288,14 @@ fn a_session_that_another_server_keeps_to_itself_may_write() {
     let mut leader = Leader::new(settings());
     leader.ask_as(LOCAL, &[], create("/a", "")).unwrap();
     leader.ask_as(LOCAL, &[], set("/a", "1", 0)).unwrap();
-    // What ends with a session needs one that all know.
+    // An ephemeral node requires a global session.
     assert_eq!(leader.ask_as(LOCAL, &[], ephemeral("/e")), Err(ErrorCode::SessionExpired));
     leader.begin(LOCAL);
     leader.ask_as(LOCAL, &[], ephemeral("/e")).unwrap();
-    // Once all knew it, its end is the end, though a server that lags may not have heard of it.
+    // A closed global session stays closed, even if a lagging server still forwards its requests.
     leader.ask_as(LOCAL, &[], WriteOp::CloseSession).unwrap();
     assert_eq!(leader.ask_as(LOCAL, &[], create("/late", "")), Err(ErrorCode::SessionExpired));
-    // The leader has local sessions of its own. Without the setting nobody has.
+    // The leader can have local sessions too. With the setting disabled, no server can.
     leader.ask_as(0x0100_0000_0000_0007, &[], create("/b", "")).unwrap();
     let mut leader = Leader::new(Settings { local_sessions: false, ..settings() });
     assert_eq!(leader.ask_as(LOCAL, &[], create("/a", "")), Err(ErrorCode::SessionExpired));

@@ -1,4 +1,4 @@
-//! What every server must be able to read is not made longer than any of them reads.
+//! Checks that no transaction exceeds the size that every server can read.
 
 use crate::support::{Leader, ME, SESSION, create, create_as, delete, entry, ephemeral, id, set, set_acl};
 use std::time::{Duration, Instant};
@@ -11,17 +11,17 @@ fn leader() -> Leader {
     Leader::new(Settings::default())
 }
 
-/// Header, record and digest.
+/// Encoded size of the header, record and digest.
 fn length(txn: &Txn) -> usize {
     32 + txn.change.weight() + 12
 }
 
 fn assert_no_trace(leader: &Leader, nodes: usize) {
     assert_eq!(leader.tree.node_count(), nodes);
-    assert_eq!(leader.tree.digest_mismatches(), (0, None), "nothing was expected of what was refused");
+    assert_eq!(leader.tree.digest_mismatches(), (0, None), "a rejected request left pending changes");
 }
 
-/// One that takes 900,000 bytes.
+/// Returns a 900,000-byte path.
 fn name(number: usize) -> String {
     format!("/{number}{}", "n".repeat(899_998))
 }
@@ -34,7 +34,7 @@ fn a_session_has_no_more_ephemeral_nodes_than_its_end_can_name() {
     assert_eq!(leader.ask(ephemeral(&name(3))), Err(TOO_LONG));
     assert_eq!(leader.ask(create_as(&name(3), "", CreateMode::Ephemeral { sequential: true })), Err(TOO_LONG));
     leader.ask(create(&name(3), "")).unwrap();
-    // Another session has room of its own, and who lets go of a node has room again.
+    // The limit is per session, and deleting a node frees capacity.
     leader.begin(0x200);
     leader.ask_as(0x200, &[], ephemeral(&name(4))).unwrap();
     leader.ask(delete(&name(1), -1)).unwrap();
@@ -48,7 +48,6 @@ fn a_session_has_no_more_ephemeral_nodes_than_its_end_can_name() {
     assert_no_trace(&leader, 5 + 2);
 }
 
-/// Before the first of them is in the tree.
 #[test]
 fn ephemeral_nodes_on_their_way_count() {
     let mut leader = leader();
@@ -58,7 +57,7 @@ fn ephemeral_nodes_on_their_way_count() {
         txns.push(leader.prepare(ME, request));
     }
     assert_eq!(txns[2].change, Change::Error { code: TOO_LONG.number() });
-    // Nor do they come in by a multi, which leaves nothing behind.
+    // A multi cannot bypass the limit, and is rolled back completely.
     let request = leader.request(SESSION, &[], WriteOp::Multi(vec![create("/a", ""), ephemeral(&name(4))]));
     txns.push(leader.prepare(ME, request));
     for txn in txns {
@@ -76,7 +75,7 @@ fn many_short_ones_are_bounded_alike() {
     }
     assert_eq!(made, (2_000 - 48) / 104);
     let mut restored = Leader::with(leader.reloaded());
-    assert_eq!(restored.ask(ephemeral(&format!("/e{made:098}"))), Err(TOO_LONG), "whoever leads");
+    assert_eq!(restored.ask(ephemeral(&format!("/e{made:098}"))), Err(TOO_LONG), "the limit also applies on a new leader");
 }
 
 #[test]
@@ -88,7 +87,7 @@ fn auth_is_not_spelled_out_beyond_what_is_read() {
     leader.ask_as(SESSION, &ids, set_acl("/a", acl(31), -1)).unwrap();
     let begun = Instant::now();
     assert_eq!(leader.ask_as(SESSION, &ids, set_acl("/a", acl(49_000), -1)), Err(TOO_LONG));
-    assert!(begun.elapsed() < Duration::from_secs(5), "it is not even made");
+    assert!(begun.elapsed() < Duration::from_secs(5), "expansion must stop early");
     assert_no_trace(&leader, 5 + 1);
 }
 

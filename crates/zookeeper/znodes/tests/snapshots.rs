@@ -1,4 +1,4 @@
-//! Snapshots that are made while the tree changes, and snapshots that are damaged.
+//! Tests of point-in-time, fuzzy and corrupt snapshots.
 
 use crate::support::{Leader, SESSION, create, create_as, delete, entry, ephemeral, open, sequential, set, set_acl, snapshot};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -13,7 +13,7 @@ fn leader() -> Leader {
     Leader::new(Settings { extended_types: true, ..Settings::default() })
 }
 
-/// A tree with something of everything.
+/// Builds a tree with every type of node.
 fn grown() -> Leader {
     let mut leader = leader();
     leader.begin(7);
@@ -61,14 +61,14 @@ fn a_snapshot_holds_the_whole_tree_whatever_its_pieces() {
         let chunks = snapshot(&mut leader.tree, budget);
         assert_same(&restore(chunks).unwrap(), &leader.tree);
     }
-    // Borders between pieces mean nothing.
+    // Chunk boundaries do not matter.
     let whole: Vec<u8> = snapshot(&mut leader.tree, 100).concat();
     let pieces = whole.chunks(3).map(Bytes::copy_from_slice).collect();
     assert_same(&restore(pieces).unwrap(), &leader.tree);
     assert_eq!(restore(vec![whole.into()]).unwrap().digest_mismatches(), (0, None));
 }
 
-/// Applies again what was applied after a snapshot was begun.
+/// Replays the transactions after the start of the snapshot.
 fn replay(tree: &mut Tree, log: &[Txn]) {
     let from = tree.applied();
     for txn in log.iter().filter(|txn| txn.header.position > from) {
@@ -78,7 +78,7 @@ fn replay(tree: &mut Tree, log: &[Txn]) {
 
 #[test]
 fn a_snapshot_that_was_overtaken_comes_out_right() {
-    // What is done to the tree at each step of the walk; every kind of change, before and behind it.
+    // The writes for each step of the traversal. They cover every kind of change, on both visited and unvisited nodes.
     let changes: Vec<Vec<WriteOp>> = vec![
         vec![delete("/e", -1), create("/e", "not ephemeral any more")],
         vec![set_acl("/d", open(), -1), set("/d", "x", -1)],
@@ -154,7 +154,7 @@ fn two_snapshots_may_be_under_way() {
 fn applying_the_whole_log_again_changes_nothing() {
     let mut leader = grown();
     let chunks = snapshot(&mut leader.tree, 1_000);
-    // As if the snapshot had been begun before everything, as Java's fuzzy snapshots are.
+    // Simulate a fuzzy Java snapshot that started before the first transaction.
     let mut whole = chunks.concat();
     whole[..8].copy_from_slice(&0_u64.to_be_bytes());
     let mut restored = restore(vec![whole.into()]).unwrap();
@@ -180,7 +180,7 @@ fn a_snapshot_without_a_digest_is_read_too() {
     assert_eq!(restored.stat("/a"), plain.tree.stat("/a"));
 }
 
-/// As it is on the wire: until all that comes with it is applied, nobody can tell what its digest should be.
+/// A snapshot on the wire has no digest, so the tree cannot be verified until the accompanying transactions are applied.
 #[test]
 fn a_fuzzy_snapshot_without_a_digest_is_no_alarm_once_it_has_settled() {
     let mut leader = grown();
@@ -196,7 +196,7 @@ fn a_fuzzy_snapshot_without_a_digest_is_no_alarm_once_it_has_settled() {
     let whole = Bytes::from(chunks.concat());
     let mut restored = restore(vec![whole.slice(..whole.len() - 20)]).unwrap();
     replay(&mut restored, &leader.log);
-    assert_ne!(restored.digest_mismatches().0, 0, "on the way it was the tree of no one moment");
+    assert_ne!(restored.digest_mismatches().0, 0, "the tree is inconsistent during replay");
     restored.settle();
     assert_same(&restored, &leader.tree);
     assert_eq!((restored.digest_mismatches(), restored.digest_log().count()), ((0, None), 0));
@@ -209,7 +209,7 @@ fn a_fuzzy_snapshot_without_a_digest_is_no_alarm_once_it_has_settled() {
 fn a_fresh_trees_snapshot_is_javas() {
     let mut tree = Tree::new(Settings::default());
     let whole = snapshot(&mut tree, 1_000).concat();
-    // Beside this Java's snapshot.0 has 16 bytes of header and 47 of seals and of the last zxid.
+    // Java's snapshot.0 also has a 16-byte header, and 47 bytes of seals and the last zxid.
     assert_eq!(whole.len() - 8, 478 - 16 - 47);
     assert_eq!(whole[whole.len() - 20..], [&[0; 8][..], &[0, 0, 0, 2], &[0; 8]].concat());
     let restored = restore(vec![whole.into()]).unwrap();
@@ -246,7 +246,7 @@ fn damage_never_panics() {
             let mut damaged = whole.clone();
             damaged[at] ^= flip;
             if let Ok(mut tree) = restore(vec![damaged.into()]) {
-                // Numbers may be wrong, and that shows in the digest: but the tree holds together.
+                // Field values may be wrong, which the digest detects, but the structure must be valid.
                 let again = snapshot(&mut tree, 1_000);
                 assert!(restore(again).is_ok());
             }
@@ -313,7 +313,7 @@ fn transactions_before_3_3_do_not_name_the_parents_cversion() {
 fn ephemerals_that_nobody_owns_end_when_somebody_leads() {
     let mut leader = grown();
     let mut whole = snapshot(&mut leader.tree, 1_000).concat();
-    // The second session of two becomes another one.
+    // Change the id of the second session, orphaning its ephemeral node.
     assert_eq!(whole[8..12], 2_i32.to_be_bytes());
     whole[24..32].copy_from_slice(&9_i64.to_be_bytes());
     let mut leader = Leader::with(restore(vec![whole.into()]).unwrap());

@@ -1,4 +1,4 @@
-//! What a large tree costs. Not a test: `cargo test --release -p znodes speed:: -- --ignored --nocapture`.
+//! Benchmark of a large tree. Run with `cargo test --release -p znodes speed:: -- --ignored --nocapture`.
 
 use crate::support::{Leader, ME, SESSION, create, ephemeral, set};
 use consensus::{Chance, StateMachine};
@@ -8,7 +8,7 @@ use znodes::{AddMode, OpResponse, Query, QueryOp, Settings, Tree, Watches, Write
 
 const NODES: u64 = 320_000;
 const ROUNDS: u64 = 1_000_000;
-/// A session may have twice as many.
+/// About half of the per-session limit.
 const EPHEMERALS: u64 = 40_000;
 
 fn path(number: u64) -> String {
@@ -26,7 +26,7 @@ fn each(what: &str, count: u64, took: Duration) {
 }
 
 #[test]
-#[ignore = "measures, and claims nothing"]
+#[ignore = "benchmark"]
 fn measure() {
     let before = resident();
     let mut leader = Leader::new(Settings { hash_seed: 7, ..Settings::default() });
@@ -76,16 +76,16 @@ fn measure() {
         reading += begun.elapsed();
     }
     each("getData", ROUNDS, reading);
-    println!("after reading all of them: {} MiB", (resident() - before) / 1024);
+    println!("RSS growth after reads: {} MiB", (resident() - before) / 1024);
 
     let begun = Instant::now();
     let children = leader.read(QueryOp::GetChildren { path: "/bench".into() });
-    each("getChildren, each child", NODES, begun.elapsed());
+    each("getChildren, per child", NODES, begun.elapsed());
     drop(children);
 
     let begun = Instant::now();
     let mut cursor = leader.tree.begin_snapshot();
-    println!("snapshot: begun in {:?}", begun.elapsed());
+    println!("snapshot: started in {:?}", begun.elapsed());
     let (mut longest, mut bytes, mut chunks) = (Duration::ZERO, 0, Vec::new());
     let begun = Instant::now();
     loop {
@@ -95,7 +95,7 @@ fn measure() {
         bytes += chunk.len();
         chunks.push(chunk);
     }
-    println!("snapshot: {} MiB in {:?}, the longest piece of 64 KiB {longest:?}", bytes >> 20, begun.elapsed());
+    println!("snapshot: {} MiB in {:?}, slowest 64 KiB chunk {longest:?}", bytes >> 20, begun.elapsed());
     leader.tree.end_snapshot(cursor);
     let begun = Instant::now();
     let restored = Tree::restore_with(leader.tree.settings().clone(), &mut chunks.into_iter()).unwrap();
@@ -110,22 +110,22 @@ fn measure() {
     let request = leader.request(SESSION, &[], WriteOp::CloseSession);
     let begun = Instant::now();
     let end = leader.prepare(ME, request);
-    each("closeSession, each ephemeral node prepared", EPHEMERALS, begun.elapsed());
+    each("closeSession prepare, per ephemeral", EPHEMERALS, begun.elapsed());
     let begun = Instant::now();
     leader.apply(end).unwrap();
-    each("closeSession, each ephemeral node applied", EPHEMERALS, begun.elapsed());
+    each("closeSession apply, per ephemeral", EPHEMERALS, begun.elapsed());
     let mut watches: Watches<u32> = Watches::new();
     watches.add("/", 1, AddMode::PersistentRecursive);
     let begun = Instant::now();
     for event in &leader.events {
         black_box(watches.fire(event, |_, _, _| true));
     }
-    each("closeSession, each event heard by one", EPHEMERALS, begun.elapsed());
+    each("closeSession, per event (one watcher)", EPHEMERALS, begun.elapsed());
 
     let mut watches: Watches<u32> = Watches::new();
     let begun = Instant::now();
     for number in 0..100_000 {
         watches.watch_data(&path(number), (number % 1_000) as u32);
     }
-    each("watch, registered", 100_000, begun.elapsed());
+    each("watch registration", 100_000, begun.elapsed());
 }

@@ -1,4 +1,4 @@
-//! Who hears what.
+//! Tests of watch registration and delivery.
 
 use crate::support::{Leader, create, delete, entry, ephemeral, id, set};
 use znodes::{
@@ -9,7 +9,7 @@ use znodes::{
 struct Room {
     leader: Leader,
     watches: Watches<u32>,
-    /// As whom all watchers are known.
+    /// The identities of every watcher.
     ids: Vec<Id>,
 }
 
@@ -18,7 +18,7 @@ impl Room {
         Room { leader: Leader::new(Settings::default()), watches: Watches::new(), ids: Vec::new() }
     }
 
-    /// Who hears what of a write: (watcher, event, path).
+    /// Executes a write and returns its notifications as (watcher, event, path).
     fn after(&mut self, op: WriteOp) -> Vec<(u32, WatchEventKind, String)> {
         self.leader.events.clear();
         let ids = [id("super", "")];
@@ -152,11 +152,11 @@ fn who_may_not_read_does_not_hear() {
     room.watches.add("/", 1, AddMode::PersistentRecursive);
     room.watches.watch_children("/", 1);
     let op = WriteOp::Create { path: "/s".into(), data: None, acl: secret, mode, op: 1 };
-    // The root is open: that it has a child now is no secret.
+    // The root is world-readable, so its children-changed event is delivered.
     assert_eq!(room.after(op), [heard(1, WatchEventKind::ChildrenChanged, "/")]);
     room.watches.watch_data("/s", 1);
     assert_eq!(room.after(set("/s", "", -1)), []);
-    assert!(!room.watches.contains("/s", 1, WatcherType::Data), "it is used up all the same");
+    assert!(!room.watches.contains("/s", 1, WatcherType::Data), "the watch is still consumed");
     room.ids = vec![id("digest", "bob:x")];
     assert_eq!(room.after(delete("/s", -1)), [heard(1, WatchEventKind::Deleted, "/s")]);
 }
@@ -189,7 +189,7 @@ fn a_client_that_comes_back_hears_what_it_missed() {
         persistent: paths(&["/p"]),
         persistent_recursive: paths(&["/r"]),
     };
-    // Piece by piece, it is the same.
+    // Restoring in batches gives the same result.
     let mut fired = Vec::new();
     for left in [8, 5, 2, 0] {
         fired.extend(room.watches.renew(&room.leader.tree, 1, &mut renewal, 3));

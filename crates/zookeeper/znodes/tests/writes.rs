@@ -1,4 +1,4 @@
-//! What writes do, and how they are refused.
+//! Tests of writes and their errors.
 
 use crate::support::{
     Leader, ME, SESSION, check, create, create_as, created, delete, entry, ephemeral, id, open, sequential, set, set_acl,
@@ -129,7 +129,7 @@ fn deletions_are_refused_in_javas_order() {
     leader.ask(delete("/a/b", -1)).unwrap();
     let parent = leader.stat("/a");
     assert!(parent.pzxid > pzxid);
-    // Clients see the deletion in cversion, though the node itself counts creations only.
+    // The client-visible cversion includes the deletion, although the stored one counts only creations.
     assert_eq!((parent.cversion, parent.num_children), (2, 0));
 }
 
@@ -157,7 +157,7 @@ fn access_lists_are_checked_where_java_checks_them() {
     }
     assert_eq!(leader.read(QueryOp::GetData { path: "/b".into() }), Err(ErrorCode::NoAuth));
     leader.ask_as(SESSION, &bob, create("/b/c", "")).unwrap();
-    // DELETE is asked of the parent.
+    // DELETE is checked on the parent.
     assert_eq!(leader.ask(delete("/b/c", -1)), Err(ErrorCode::NoAuth));
     leader.ask_as(SESSION, &[id("super", "")], delete("/b/c", -1)).unwrap();
     leader.ask(delete("/b", -1)).unwrap();
@@ -172,11 +172,11 @@ fn set_acl_counts_in_aversion() {
     leader.events.clear();
     leader.ask(set_acl("/a", vec![entry(Permissions::READ, "world", "anyone")], 0)).unwrap();
     assert_eq!((leader.stat("/a").aversion, leader.stat("/a").version), (1, 0));
-    assert!(leader.events.is_empty(), "nobody watches access lists");
+    assert!(leader.events.is_empty(), "setACL emits no event");
     assert_eq!(leader.ask(set("/a", "", -1)), Err(ErrorCode::NoAuth));
 }
 
-/// To compare each with each takes half a minute.
+/// Quadratic deduplication would take about 30 seconds.
 #[test]
 fn a_long_list_loses_soon_what_is_twice_and_keeps_its_order() {
     let mut leader = leader();
@@ -209,7 +209,7 @@ fn or_nothing() {
     let ops = vec![sequential("/q/n"), create("/a", ""), check("/a", 7), create("/b", "")];
     let request = leader.request(SESSION, &[], WriteOp::Multi(ops));
     let failed = leader.prepare(ME, request);
-    // Prepared before the failure is applied: nothing is expected of it.
+    // Prepared before the failed multi is applied, so this relies on the rollback of its pending changes.
     let request = leader.request(SESSION, &[], sequential("/q/n"));
     let next = leader.prepare(ME, request);
     let Change::Multi(changes) = &failed.change else { panic!() };
@@ -244,7 +244,7 @@ fn changes_are_told_with_the_lists_that_decide_who_may_hear() {
         .iter()
         .map(|event| match event {
             Event::Node { path, what, acl, parent_acl } => (&**path, *what, acl.len(), parent_acl.len()),
-            Event::SessionClosed(_) => panic!("no session closed"),
+            Event::SessionClosed(_) => panic!("unexpected SessionClosed"),
         })
         .collect();
     let expected =
@@ -258,7 +258,7 @@ fn null_data_stays_null() {
     let op =
         WriteOp::Create { path: "/a".into(), data: None, acl: open(), mode: CreateMode::Persistent { sequential: false }, op: 1 };
     leader.ask(op).unwrap();
-    let data = |response| if let Ok(OpResponse::Data { data, .. }) = response { data } else { panic!("no data") };
+    let data = |response| if let Ok(OpResponse::Data { data, .. }) = response { data } else { panic!("expected a data response") };
     assert_eq!(data(leader.read(QueryOp::GetData { path: "/a".into() })), None);
     assert_eq!(leader.reloaded().digest(), leader.tree.digest());
 }

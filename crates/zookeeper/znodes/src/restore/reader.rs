@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::{Buf, Bytes};
 use consensus::RestoreError;
 
-/// Room made for what a length promises before its bytes were seen.
+/// Maximum bytes preallocated based on an untrusted length.
 const TRUST: usize = 64 << 10;
 
 pub(super) struct SnapshotFieldReader<'a> {
@@ -51,7 +51,7 @@ impl<'a> SnapshotFieldReader<'a> {
         self.array(what).map(i64::from_be_bytes)
     }
 
-    /// How many of something follow. Java reads −1 as a list that is not there.
+    /// Reads an item count. As in Java, −1 is a null list.
     pub(super) fn count(&mut self, what: &str) -> Result<u32, RestoreError> {
         let at = self.offset;
         match self.i32(what)? {
@@ -60,12 +60,12 @@ impl<'a> SnapshotFieldReader<'a> {
         }
     }
 
-    /// A buffer, which may be null.
+    /// Reads a nullable buffer.
     pub(super) fn buffer(&mut self, what: &str) -> Result<Option<Vec<u8>>, RestoreError> {
         let at = self.offset;
         let len = match self.i32(what)? {
             -1 => return Ok(None),
-            len => usize::try_from(len).map_err(|_| SnapshotFieldReader::error_at(at, &format!("{what}, not of {len} bytes")))?,
+            len => usize::try_from(len).map_err(|_| SnapshotFieldReader::error_at(at, &format!("{what}, found invalid length {len}")))?,
         };
         let mut bytes = Vec::with_capacity(len.min(TRUST));
         while bytes.len() < len {
@@ -79,7 +79,7 @@ impl<'a> SnapshotFieldReader<'a> {
         Ok(Some(bytes))
     }
 
-    /// A string, which must not be null.
+    /// Reads a non-null string.
     pub(super) fn string(&mut self, what: &str) -> Result<String, RestoreError> {
         let at = self.offset;
         let bytes = self.buffer(what)?.ok_or_else(|| SnapshotFieldReader::error_at(at, what))?;

@@ -7,21 +7,21 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The type of a watch event, with its number on the wire.
+/// The type of a watch event. The discriminant is the wire code.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum WatchEventKind {
-    /// The node is there.
+    /// The node was created.
     Created = 1,
-    /// The node is gone.
+    /// The node was deleted.
     Deleted = 2,
-    /// Its data was set.
+    /// The node's data was set.
     DataChanged = 3,
-    /// A child came or went.
+    /// A child was created or deleted.
     ChildrenChanged = 4,
 }
 
 impl WatchEventKind {
-    /// The wire's number.
+    /// The wire code.
     pub fn number(self) -> i32 {
         self as i32
     }
@@ -30,38 +30,38 @@ impl WatchEventKind {
 /// One event for one watcher.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FiredWatch<W> {
-    /// Who.
+    /// The watcher to notify.
     pub watcher: W,
-    /// What.
+    /// The event type.
     pub event: WatchEventKind,
-    /// Of which node.
+    /// The affected node.
     pub path: Arc<str>,
 }
 
-/// setWatches and setWatches2: what a client watched before its connection broke.
+/// setWatches and setWatches2: the watches that a client restores after reconnecting.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct SetWatches {
-    /// The last transaction that the client has heard of.
+    /// The last zxid that the client has seen.
     pub relative_zxid: i64,
-    /// Watched with getData, or with exists while the node was there.
+    /// Paths watched with getData, or with exists on an existing node.
     pub data: Vec<String>,
-    /// Watched with exists while the node was not there.
+    /// Paths watched with exists on a missing node.
     pub exist: Vec<String>,
-    /// Watched with getChildren.
+    /// Paths watched with getChildren.
     pub child: Vec<String>,
-    /// Watched persistently. setWatches2 only.
+    /// Persistent watches (setWatches2 only).
     pub persistent: Vec<String>,
-    /// Watched persistently and recursively. setWatches2 only.
+    /// Persistent recursive watches (setWatches2 only).
     pub persistent_recursive: Vec<String>,
 }
 
 impl SetWatches {
-    /// Whether it names nothing (any more).
+    /// Whether no paths remain.
     pub fn is_empty(&self) -> bool {
         self.lists().all(Vec::is_empty)
     }
 
-    /// Bytes of the paths that it names.
+    /// Total size of the paths.
     pub fn bytes(&self) -> usize {
         self.lists().flatten().map(String::len).sum()
     }
@@ -72,9 +72,8 @@ impl SetWatches {
 }
 
 impl<W: Ord + Copy> Watches<W> {
-    /// Who hears what of `event`, in the order in which it is to be sent. `may_read` says whether a watcher may read a node with
-    /// that access list: who may not hears nothing, though his watch is used up (CVE-2024-23944). The zxid of what is sent is that
-    /// of the transaction.
+    /// Fires the watches for `event`, and returns the notifications in send order. They carry the transaction's zxid. A watcher
+    /// that fails the ACL check `may_read` is not notified, but its watch is still consumed (CVE-2024-23944).
     pub fn fire(&mut self, event: &Event, mut may_read: impl FnMut(W, &str, &[Acl]) -> bool) -> Vec<FiredWatch<W>> {
         let Event::Node { path, what, acl, parent_acl } = event else { return Vec::new() };
         let mut fired = Vec::new();
@@ -88,7 +87,7 @@ impl<W: Ord + Copy> Watches<W> {
             NodeEventKind::Deleted => {
                 let of_data = self.data.trigger(path);
                 let mut of_children = self.children.trigger(path);
-                // Who watches a node in both ways hears once that it is gone.
+                // A watcher with both a data watch and a child watch gets only one delete event.
                 of_children.retain(|watcher| !of_data.contains(watcher));
                 tell(of_data, WatchEventKind::Deleted, path, acl);
                 tell(of_children, WatchEventKind::Deleted, path, acl);
@@ -105,9 +104,11 @@ impl<W: Ord + Copy> Watches<W> {
         fired
     }
 
-    /// A client is back and names its watches (Java: `DataTree.setWatches`): up to `most` are taken off `renewal`. What happened while it
-    /// was away is returned: it is to be sent at once, before the answer, with zxid −1; those watches are used up. All others stand again.
-    /// What happens between two such steps is found by the next: it is later than what the client has heard of.
+    /// Restores up to `limit` watches of a reconnected client, removing them from `pending` (Java: `DataTree.setWatches`).
+    ///
+    /// Returns the events that the client missed, which consume their watches. Send them immediately, before the reply, with zxid
+    /// −1. All other watches are registered again. A change between two batches is detected by the later batch, because it is
+    /// newer than the client's last seen zxid.
     pub fn renew(&mut self, tree: &Tree, watcher: W, renewal: &mut SetWatches, most: usize) -> Vec<FiredWatch<W>> {
         let mut fired = Vec::new();
         let mut tell = |event, path: &str| fired.push(FiredWatch { watcher, event, path: path.into() });

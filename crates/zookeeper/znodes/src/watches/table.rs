@@ -4,18 +4,17 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::ops::Bound;
 
-/// How a watcher watches a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum WatchMode {
-    /// Until it fires.
+    /// Removed when it fires.
     Standard = 1,
-    /// For ever.
+    /// Kept after it fires.
     Persistent = 2,
-    /// For ever, and all below, too.
+    /// Persistent, and also covers all descendants.
     PersistentRecursive = 4,
 }
 
-/// Several modes at once: a watcher may watch one path in different ways, and still hears of a change once (Java: `WatchStats`).
+/// A set of modes. A watcher may watch one path in several modes, but is notified once per change (Java: `WatchStats`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct WatchModes(u8);
 
@@ -39,7 +38,7 @@ pub(super) struct WatchTable<W: Ord + Copy> {
     by_path: BTreeMap<Arc<str>, BTreeMap<W, WatchModes>>,
     by_watcher: BTreeMap<W, BTreeSet<Arc<str>>>,
     watches: usize,
-    /// While nobody watches recursively, nobody looks at the paths above a change.
+    /// Number of recursive watches. If zero, `trigger` skips the ancestor lookup.
     recursive: usize,
 }
 
@@ -89,7 +88,7 @@ impl<W: Ord + Copy> WatchTable<W> {
         }
     }
 
-    /// Takes one mode away, or all of them; whether there was any.
+    /// Removes one mode, or all if `mode` is `None`. Returns whether anything was removed.
     pub(super) fn remove(&mut self, path: &str, watcher: W, mode: Option<WatchMode>) -> bool {
         let Some(watchers) = self.by_path.get_mut(path) else { return false };
         let Some(modes) = watchers.get_mut(&watcher) else { return false };
@@ -126,15 +125,15 @@ impl<W: Ord + Copy> WatchTable<W> {
         }
     }
 
-    /// Takes up to `most` watches of one watcher away, and says how many.
+    /// Removes up to `limit` watches of one watcher, and returns the number removed.
     pub(super) fn forget(&mut self, watcher: W, most: usize) -> usize {
         let Some(paths) = self.by_watcher.get_mut(&watcher) else { return 0 };
         let mut gone = 0;
         while gone < most
             && let Some(path) = paths.pop_first()
         {
-            let watchers = self.by_path.get_mut(&path).expect("both sides of the table agree");
-            let modes = watchers.remove(&watcher).expect("both sides of the table agree");
+            let watchers = self.by_path.get_mut(&path).expect("watch indexes are consistent");
+            let modes = watchers.remove(&watcher).expect("watch indexes are consistent");
             if watchers.is_empty() {
                 self.by_path.remove(&path);
             }
@@ -148,8 +147,8 @@ impl<W: Ord + Copy> WatchTable<W> {
         gone
     }
 
-    /// Who hears that something happened at `path`: those who watch it, whose standard watches are used up by that, and those who
-    /// watch a node above it recursively. Everybody once (Java: `WatchManager.triggerWatch`).
+    /// Returns the watchers of `path` and the recursive watchers of its ancestors, without duplicates. Consumes the standard
+    /// watches on `path` (Java: `WatchManager.triggerWatch`).
     pub(super) fn trigger(&mut self, path: &str) -> BTreeSet<W> {
         let mut heard = BTreeSet::new();
         let mut used_up = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! A leader that prepares and applies, for tests.
+//! A test leader that prepares and applies transactions without replication.
 
 pub(crate) mod model;
 
@@ -23,7 +23,7 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    /// A leader of a fresh tree, with one session.
+    /// Creates a leader with an initial tree and one session.
     pub(crate) fn new(settings: Settings) -> Leader {
         let mut leader = Leader::with(Tree::new(settings));
         leader.begin(SESSION);
@@ -70,7 +70,7 @@ impl Leader {
         ClientWriteRequest { session, cxid: self.cxid, ids: ids.to_vec(), op }
     }
 
-    /// Prepares and applies.
+    /// Prepares and applies a write.
     pub(crate) fn ask_as(&mut self, session: i64, ids: &[Id], op: WriteOp) -> Response {
         let request = self.request(session, ids, op);
         let txn = self.prepare(ME, request);
@@ -88,7 +88,7 @@ impl Leader {
         );
     }
 
-    /// What time has brought about: prepared and applied.
+    /// Executes the session expiries and container deletions that are due.
     pub(crate) fn time(&mut self) -> Vec<Response> {
         let mut responses = Vec::new();
         while self.tree.deadline() <= self.now {
@@ -113,7 +113,7 @@ impl Leader {
     }
 
     pub(crate) fn stat(&self, path: &str) -> Stat {
-        self.tree.stat(path).unwrap_or_else(|| panic!("{path} is not there"))
+        self.tree.stat(path).unwrap_or_else(|| panic!("{path} does not exist"))
     }
 
     pub(crate) fn data(&self, path: &str) -> String {
@@ -123,7 +123,7 @@ impl Leader {
         }
     }
 
-    /// The same tree out of a snapshot of it.
+    /// Returns a copy of the tree, restored from a snapshot.
     pub(crate) fn reloaded(&mut self) -> Tree {
         let settings = self.tree.settings().clone();
         let chunks = snapshot(&mut self.tree, 100);
@@ -131,7 +131,7 @@ impl Leader {
     }
 }
 
-/// A snapshot in pieces of `budget` bytes.
+/// Takes a snapshot in chunks of `budget` bytes.
 pub(crate) fn snapshot(tree: &mut Tree, budget: usize) -> Vec<bytes::Bytes> {
     let mut cursor = tree.begin_snapshot();
     let mut chunks = Vec::new();
@@ -191,10 +191,10 @@ pub(crate) fn check(path: &str, version: i32) -> WriteOp {
     WriteOp::Check { path: path.into(), version }
 }
 
-/// The path that was created.
+/// Extracts the path from a create response.
 pub(crate) fn created(response: Response) -> String {
     match response {
         Ok(OpResponse::Created { path, .. }) => path,
-        other => panic!("not created: {other:?}"),
+        other => panic!("expected Created, got {other:?}"),
     }
 }

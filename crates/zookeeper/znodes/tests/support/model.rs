@@ -1,4 +1,4 @@
-//! The tree as simply as it can be said: a map, and rules that know nothing of prepared transactions, slots or keys.
+//! A minimal reference model of the tree: a map, without pending transactions, slots or ACL keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use znodes::{Acl, CreateMode, ErrorCode, MultiOpResult, OpResponse, Response, Stat, WriteOp};
@@ -12,12 +12,12 @@ pub(crate) struct Model {
 #[derive(Clone, Default)]
 struct Node {
     data: Vec<u8>,
-    /// What everybody may do: the model knows no other lists.
+    /// Permissions of `world:anyone`. The model supports no other ACLs.
     allowed: i32,
     stat: Stat,
-    /// How many children were created.
+    /// Number of children ever created.
     creations: i32,
-    /// The owner's field as it counts in the digest.
+    /// The raw `ephemeralOwner`, as used in the digest.
     owner: i64,
 }
 
@@ -124,11 +124,11 @@ impl Model {
                 expect(node.stat.version, *version)?;
                 Ok(OpResponse::Deleted)
             }
-            other => panic!("the model knows no {other:?}"),
+            other => panic!("the model does not support {other:?}"),
         }
     }
 
-    #[expect(clippy::too_many_arguments, reason = "it is a request, taken apart")]
+    #[expect(clippy::too_many_arguments, reason = "fields of a create request")]
     fn create(
         &mut self,
         zxid: i64,
@@ -145,7 +145,7 @@ impl Model {
             CreateMode::Persistent { sequential } => (sequential, 0),
             CreateMode::Ephemeral { sequential } => (sequential, session),
             CreateMode::Container => (false, i64::MIN),
-            CreateMode::Ttl { .. } => panic!("the model knows no time"),
+            CreateMode::Ttl { .. } => panic!("the model does not support TTL nodes"),
         };
         let path = if sequential { format!("{path}{:010}", above.creations) } else { path.to_string() };
         if self.nodes.contains_key(&path) {
@@ -168,7 +168,7 @@ impl Model {
         let node = self.nodes.get(path)?;
         let num_children = self.children(path);
         let cversion = node.creations * 2 - num_children;
-        // What every tree begins with was not counted when it was put there.
+        // The initial nodes are not counted in `creations`.
         Some(Stat { num_children, cversion, data_length: node.data.len() as i32, ..node.stat })
     }
 
@@ -180,7 +180,7 @@ impl Model {
         self.sessions.iter().copied().collect()
     }
 
-    /// The digest, from scratch.
+    /// Computes the tree digest from scratch.
     pub(crate) fn digest(&self) -> u64 {
         let counted = self.nodes.iter().filter(|(path, _)| !path.starts_with("/zookeeper/"));
         counted.fold(0, |sum, (path, node)| {
@@ -222,7 +222,7 @@ fn expect(current: i32, expected: i32) -> Result<(), ErrorCode> {
     if expected == -1 || expected == current { Ok(()) } else { Err(ErrorCode::BadVersion) }
 }
 
-/// Bit by bit.
+/// Bitwise reference implementation.
 fn crc32(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(u32::MAX, |crc, &byte| {
         (0..8).fold(crc ^ u32::from(byte), |crc, _| if crc & 1 == 1 { crc >> 1 ^ 0xedb8_8320 } else { crc >> 1 })
