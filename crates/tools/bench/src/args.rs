@@ -7,101 +7,101 @@ use std::path::PathBuf;
 
 #[derive(Subcommand)]
 pub enum BenchCommand {
-    /// How long the cluster takes no writes when its leader dies
+    /// Measure how long writes are unavailable after the leader fails
     Failover(FailoverArgs),
-    /// How much ZooKeeper servers can do, and what it costs them
+    /// Measure the throughput, latency and resource usage of ZooKeeper servers
     Zookeeper(ZooKeeperBenchArgs),
-    /// How much etcd members can do, and what it costs them
+    /// Measure the throughput, latency and resource usage of etcd members
     Etcd {
         #[command(subcommand)]
         load: etcd::WorkloadCommand,
     },
 }
 
-/// What a load of ZooKeeper servers consists of.
+/// The request mix of a ZooKeeper benchmark.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum ZooKeeperWorkload {
-    /// getData: every connection of its own node
+    /// getData, on one znode per connection
     Get,
-    /// setData: every connection of its own node
+    /// setData, on one znode per connection
     Set,
-    /// create: a new node each
+    /// create, with a new znode per request
     Create,
-    /// Seven getData to three setData
+    /// 70% getData, 30% setData
     Mixed,
 }
 
-/// Whose servers are started to be measured.
+/// The ZooKeeper implementation to benchmark.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum ZooKeeperServerKind {
-    /// This binary's
+    /// Quorate (this binary)
     #[value(alias = "quorate-zookeeper")]
     Quorate,
-    /// The Java ZooKeeper 3.9.3 that `cargo xtask peers` fetched
+    /// Java ZooKeeper 3.9.3, fetched by `cargo xtask peers`
     #[value(alias = "zookeeper")]
     Java,
 }
 
 #[derive(Args, Clone, Debug)]
 pub struct ZooKeeperBenchArgs {
-    /// What to do
+    /// Workload to run
     pub(crate) load: ZooKeeperWorkload,
-    /// Servers that run already, apart by commas [default: three are started for it]
+    /// Comma-separated addresses of running servers [default: start three local servers]
     #[arg(long, value_delimiter = ',', conflicts_with = "peer")]
     pub(crate) servers: Vec<String>,
-    /// Whose servers to start
+    /// Server implementation to start
     #[arg(long, default_value = "quorate")]
     pub(crate) peer: ZooKeeperServerKind,
-    /// The path of another Quorate binary, whose servers are started
+    /// Path of a different Quorate binary to benchmark
     #[arg(long, conflicts_with_all = ["servers", "peer"])]
     pub(crate) binary: Option<PathBuf>,
-    /// How many servers to start
+    /// Number of servers to start
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) members: u16,
-    /// Where they keep their data [default: the folder for temporary files]
+    /// Parent directory for the servers' data [default: the system temporary directory]
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
-    /// Encrypt everything, with certificates made for it
+    /// Use TLS for all connections, with generated certificates
     #[arg(long, conflicts_with = "servers")]
     pub(crate) tls: bool,
-    /// How many clients, spread over the servers
+    /// Number of client connections, spread across the servers
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: u32,
-    /// How many requests each has under way
+    /// Number of in-flight requests per connection
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) window: u32,
-    /// How many requests in all
+    /// Total number of requests
     #[arg(long, default_value_t = 500_000)]
     pub(crate) total: u64,
-    /// Bytes of data a node
+    /// Data size per znode, in bytes
     #[arg(long, default_value_t = 256)]
     pub(crate) value_size: usize,
-    /// Leave the nodes there
+    /// Do not delete the znodes afterwards
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Print one JSON object
+    /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
 
 #[derive(Args, Clone, Debug)]
 pub struct FailoverArgs {
-    /// Whose members: this binary's, or the originals that `cargo xtask peers` fetched
+    /// Server implementation to start
     #[arg(long, default_value = "quorate")]
     pub(crate) peer: FailoverServerKind,
-    /// The path of another binary
+    /// Path of a different server binary to benchmark
     #[arg(long)]
     pub(crate) binary: Option<PathBuf>,
-    /// How often
+    /// Number of leader failures to measure
     #[arg(long, default_value_t = 20)]
     pub(crate) kills: u32,
-    /// Stop the leader (SIGSTOP) instead of killing it (SIGKILL)
+    /// Pause the leader (SIGSTOP) instead of killing it (SIGKILL)
     #[arg(long)]
     pub(crate) hang: bool,
-    /// How many members
+    /// Number of members
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(3..=9))]
     pub(crate) members: u16,
-    /// On which disk the members keep their data [default: the folder for temporary files]
+    /// Parent directory for the members' data [default: the system temporary directory]
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
     /// etcd members' --heartbeat-interval, in milliseconds
@@ -116,21 +116,21 @@ pub struct FailoverArgs {
     /// ZooKeeper servers' syncLimit, in ticks
     #[arg(long, default_value_t = 5)]
     pub(crate) sync_limit: u64,
-    /// Print one JSON object
+    /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum FailoverServerKind {
-    /// This binary's etcd members
+    /// Quorate (this binary) in etcd mode
     Quorate,
-    /// The Go etcd that `cargo xtask peers` fetched
+    /// Go etcd, fetched by `cargo xtask peers`
     #[value(alias = "go")]
     Etcd,
-    /// This binary's ZooKeeper servers
+    /// Quorate (this binary) in ZooKeeper mode
     QuorateZookeeper,
-    /// The Java ZooKeeper 3.9.3 that `cargo xtask peers` fetched
+    /// Java ZooKeeper 3.9.3, fetched by `cargo xtask peers`
     #[value(alias = "java")]
     Zookeeper,
 }

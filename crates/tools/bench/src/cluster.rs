@@ -1,4 +1,4 @@
-//! A cluster of processes on free ports of loopback, in a folder of its own, that ends with this process.
+//! A local etcd cluster on free loopback ports, with a temporary directory. Its processes exit with this one.
 
 use super::member::{Member, peer};
 use cli::processes::{free_ports, this_program};
@@ -10,22 +10,21 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Where `cargo xtask peers` leaves the Go etcd.
+/// Path of the Go etcd binary that `cargo xtask peers` installs.
 const GO_ETCD: &str = "etcd-3.5.16/etcd";
-/// How long a cluster may take to agree on a leader.
+/// Timeout for the cluster to agree on a leader.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 
 /// The running members of a benchmark cluster.
 pub(super) struct LocalEtcdCluster {
     members: Vec<Member>,
-    /// How clients reach them.
     reached: Vec<Endpoint>,
     folder: PathBuf,
 }
 
 impl LocalEtcdCluster {
-    /// Starts `count` members with these flags besides those that each needs, and waits until they agree on a leader. With `tls`, everything is
-    /// encrypted, and everybody shows a certificate.
+    /// Starts `count` members with `extra_flags` and waits until they agree on a leader. With `tls`, all connections use mutual
+    /// TLS.
     pub(super) async fn start(
         program: EtcdServerProgram,
         count: u16,
@@ -37,7 +36,7 @@ impl LocalEtcdCluster {
         let folder = root.join(format!("quorate-bench-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
         let count = usize::from(count);
-        let ports = free_ports(2 * count).map_err(|error| format!("there are not enough free ports: {error}"))?;
+        let ports = free_ports(2 * count).map_err(|error| format!("cannot find enough free ports: {error}"))?;
         let certificates = tls.then(|| CertificateFolder::of(&folder));
         certificates.as_ref().map_or(Ok(()), CertificateFolder::prepare)?;
         let secured = certificates.as_ref().map(CertificateFolder::member_flags).unwrap_or_default();
@@ -70,7 +69,7 @@ impl LocalEtcdCluster {
         Ok(cluster)
     }
 
-    /// The members, as clients reach them.
+    /// The members' client endpoints.
     pub(super) fn reached(&self) -> Vec<Endpoint> {
         self.reached.clone()
     }
@@ -80,23 +79,23 @@ impl LocalEtcdCluster {
         self.members[index].spawn()
     }
 
-    /// Sends a member's process a signal.
+    /// Sends a signal to a member's process.
     pub(super) fn signal(&self, index: usize, signal: Signal) {
         self.members[index].signal(signal);
     }
 
-    /// Waits until a process that was killed is gone.
+    /// Waits for a killed member to exit.
     pub(super) async fn reap(&mut self, index: usize) {
         self.members[index].reap().await;
     }
 
-    /// The client URLs of all members but one.
+    /// The client URLs of all members except `dead`.
     pub(super) fn survivors(&self, dead: usize) -> Vec<String> {
         let others = self.members.iter().enumerate().filter(|(index, _)| *index != dead);
         others.map(|(_, member)| member.client.clone()).collect()
     }
 
-    /// Waits until every member names the same leader and has applied what the others have; returns the leader's index.
+    /// Waits until all members report the same leader and have caught up. Returns the leader's index.
     pub(super) async fn healthy(&self) -> Result<usize, String> {
         let deadline = Instant::now() + HEALTHY_WITHIN;
         loop {
@@ -109,7 +108,7 @@ impl LocalEtcdCluster {
             }
             if Instant::now() > deadline {
                 return Err(format!(
-                    "the members do not agree on a leader within {} s; their logs are in {}",
+                    "the members did not agree on a leader within {} s; see their logs in {}",
                     HEALTHY_WITHIN.as_secs(),
                     self.folder.display()
                 ));
@@ -118,7 +117,7 @@ impl LocalEtcdCluster {
         }
     }
 
-    /// Ends the members and deletes what they wrote.
+    /// Kills the members and deletes their data.
     pub(super) async fn end(mut self) {
         for member in &mut self.members {
             member.signal(Signal::KILL);
@@ -133,7 +132,7 @@ async fn status(member: &Endpoint) -> Option<StatusResponse> {
     member.status(patience).await.ok()
 }
 
-/// The index of the member that all name as their leader.
+/// The leader's index, if all members agree on it and have caught up.
 fn agreed(statuses: &[Option<StatusResponse>]) -> Option<usize> {
     let statuses: Vec<&StatusResponse> = statuses.iter().map(Option::as_ref).collect::<Option<_>>()?;
     let first = statuses.first()?;
@@ -152,15 +151,15 @@ pub(super) struct EtcdServerProgram {
 }
 
 impl EtcdServerProgram {
-    /// This binary, or another of Quorate's.
+    /// Uses `binary`, or the current executable by default.
     pub(super) fn quorate(binary: Option<&Path>) -> EtcdServerProgram {
         EtcdServerProgram { path: binary.map_or_else(this_program, Path::to_owned), first: &["etcd"] }
     }
 
-    /// The Go etcd that was fetched, or another.
+    /// Uses `binary`, or the fetched Go etcd by default.
     pub(super) fn go(binary: Option<&Path>) -> Result<EtcdServerProgram, String> {
         let path = binary.map(Path::to_owned).or_else(|| peer(GO_ETCD).filter(|path| path.is_file()));
-        let path = path.ok_or("no Go etcd was found; fetch one with `cargo xtask peers`, or name one with --binary")?;
+        let path = path.ok_or("Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with --binary")?;
         Ok(EtcdServerProgram { path, first: &[] })
     }
 }

@@ -16,7 +16,7 @@ use crate::args::etcd::{Consistency, WorkloadCommand};
 use crate::load::etcd::Kind;
 
 pub(super) async fn measure(load: &WorkloadCommand) -> Result<String, String> {
-    // Clients are tasks that share their counts without locks.
+    // Clients run as local tasks so that they can share statistics without locks.
     let tasks = tokio::task::LocalSet::new();
     let measured = async {
         match load {

@@ -1,11 +1,11 @@
-//! Measures failover: how clients of the surviving members are affected when the leader dies.
+//! Measures how a leader failure affects clients of the surviving members.
 //!
 //! ```text
-//!   writes to each survivor, one every few milliseconds, none waiting for another
+//!   open-loop writes to each survivor, one every few milliseconds
 //!   ──┬──┬──┬──┬──┬──╂──┬──┬──┬──┬──┬──┬──┬──┬──┬──┬──┬── …
-//!                    ┃ kill                ▲ first of those sent since that is acknowledged
+//!                    ┃ kill                ▲ first acknowledgement of a write sent after the kill
 //!                    ├──── first ack ──────┤
-//!   the longest wait is that of the write, sent around or after the kill, that waited longest for any answer
+//!   longest wait: the highest latency of any write, successful or not, that was in flight at the kill or sent after it
 //! ```
 
 use super::figures::{FailoverResults, FailoverRound, FailureDetectionTimeouts};
@@ -17,26 +17,26 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// One write so often, to each survivor.
+/// Interval between writes to each survivor.
 pub(super) const WRITE_EVERY: Duration = Duration::from_millis(5);
-/// For how long writes are sent before the kill.
+/// Duration of the load before the kill.
 const BEFORE: Duration = Duration::from_millis(500);
-/// For how long they are sent after it, and longer only while nobody leads.
+/// Duration of the load after the kill, extended until there is a new leader.
 const AFTER: Duration = Duration::from_millis(2500);
-/// When a cluster without a leader is given up.
+/// Timeout for electing a new leader.
 const LEADER_WITHIN: Duration = Duration::from_secs(60);
-/// When a put is given up. Go etcd's own limit is 7 s.
+/// Client timeout for one write. Go etcd's server-side timeout is 7 s.
 pub(super) const GIVE_UP: Duration = Duration::from_secs(15);
-/// A write that is sent so soon after the signal might still meet a process that has not noticed that it is dead.
+/// A write sent within this time after the signal may still be handled by the old leader.
 const DYING: Duration = Duration::from_millis(2);
-/// How long the whole cluster is left in peace between kills.
+/// Pause between rounds.
 const PEACE: Duration = Duration::from_secs(1);
 
 /// The timing and result of one write.
 pub(super) struct WriteOutcome {
     pub(super) sent: Instant,
     pub(super) answered: Instant,
-    /// What was wrong, if it was not acknowledged.
+    /// The error message, if the write failed.
     pub(super) error: Option<String>,
 }
 
@@ -100,7 +100,7 @@ async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Resu
             Ok(None) | Err(_) => break,
         }
     }
-    // The writes that are still under way are waited for: how long they wait is what is asked.
+    // Stop sending, but wait for in-flight writes: their latency is part of the result.
     load.iter().for_each(tokio::task::JoinHandle::abort);
     while let Some(fate) = told.recv().await {
         all.push(fate);
@@ -108,7 +108,7 @@ async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Resu
     judge(&all, killed)
 }
 
-/// Whether a write was acknowledged by a later leader than the dead one.
+/// Whether a write was acknowledged by a successor of the killed leader.
 fn is_since(fate: &WriteOutcome, killed: Instant) -> bool {
     fate.error.is_none() && fate.sent >= killed + DYING
 }
@@ -120,7 +120,7 @@ fn judge(fates: &[WriteOutcome], killed: Instant) -> Result<FailoverRound, Strin
         return Err("no write was acknowledged before the leader was killed".to_owned());
     }
     let after = acknowledged.filter(|fate| is_since(fate, killed)).map(|fate| since(fate.answered)).min();
-    // Those that were under way count, too.
+    // Include writes that were in flight at the kill.
     let concerned = || fates.iter().filter(|fate| fate.answered >= killed);
     let mut errors = BTreeMap::new();
     for error in concerned().filter_map(|fate| fate.error.clone()) {
@@ -151,15 +151,15 @@ mod tests {
             error: error.map(str::to_owned),
         };
         let fates = [
-            fate(-100, -99, None),          // before
-            fate(-1, 1, None),              // in the last moment of the old leader
-            fate(-2, 900, Some("changed")), // under way, refused late
+            fate(-100, -99, None),          // before the kill
+            fate(-1, 1, None),              // acknowledged by the old leader
+            fate(-2, 900, Some("changed")), // in flight, fails late
             fate(5, 60, None),
             fate(10, 55, None),
         ];
-        let round = judge(&fates, killed).expect("there was an answer");
+        let round = judge(&fates, killed).expect("a write was acknowledged");
         assert_eq!((round.first_ack.as_millis(), round.longest_wait.as_millis(), round.writes), (55, 902, 4));
         assert_eq!(round.errors.values().sum::<usize>(), 1);
-        assert!(judge(&fates[..3], killed).is_err(), "nothing was acknowledged after");
+        assert!(judge(&fates[..3], killed).is_err(), "no write was acknowledged after the kill");
     }
 }

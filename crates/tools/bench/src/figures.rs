@@ -1,4 +1,4 @@
-//! Failover results, formatted for people and for programs.
+//! Formats failover results as text or JSON.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -8,11 +8,11 @@ use std::time::Duration;
 /// The measurements of one round, in which the leader is killed once.
 #[derive(Clone, Debug)]
 pub(super) struct FailoverRound {
-    /// From the kill to the first acknowledgement of a write that was sent since.
+    /// Time from the kill to the first acknowledgement of a write sent after it.
     pub(super) first_ack: Duration,
-    /// The longest that a write waited for any answer.
+    /// The highest latency of any write, successful or not.
     pub(super) longest_wait: Duration,
-    /// Writes that were under way or sent since the kill.
+    /// Number of writes in flight at the kill or sent after it.
     pub(super) writes: usize,
     /// The number of failed writes, by error message.
     pub(super) errors: BTreeMap<String, usize>,
@@ -64,7 +64,7 @@ impl FailoverResults {
     pub(super) fn text(&self) -> String {
         let how = if self.hang { "stopped (SIGSTOP)" } else { "killed (SIGKILL)" };
         let mut text = format!(
-            "{}: the leader of {} {how} {} times; {}\n\n{:36}{:>8}{:>8}{:>8}\n",
+            "{}: {} members, leader {how} {} times; {}\n\n{:36}{:>8}{:>8}{:>8}\n",
             self.peer,
             self.members,
             self.rounds.len(),
@@ -74,7 +74,7 @@ impl FailoverResults {
             "median",
             "max"
         );
-        for (what, spans) in [("first acknowledged write", self.first_acks()), ("longest wait of a write", self.longest_waits())]
+        for (what, spans) in [("first acknowledged write", self.first_acks()), ("longest write latency", self.longest_waits())]
         {
             if let Some([min, median, max]) = spread(&spans) {
                 text += &format!("{what:36}{min:>8}{median:>8}{max:>8}\n");
@@ -143,7 +143,7 @@ fn milliseconds(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The least, the middle and the most; of an even number, the upper of the two in the middle.
+/// Returns `[min, median, max]`. For an even count, the median is the upper middle value.
 fn spread(spans: &[u64]) -> Option<[u64; 3]> {
     let mut sorted = spans.to_vec();
     sorted.sort_unstable();
@@ -172,7 +172,7 @@ mod tests {
         let text = measured.text();
         assert!(text.contains("first acknowledged write                  20      30      40\n"), "{text}");
         assert!(text.contains("6 of 30 writes failed"), "{text}");
-        let object: Value = serde_json::from_str(&measured.json()).expect("JSON");
+        let object: Value = serde_json::from_str(&measured.json()).expect("valid JSON");
         assert_eq!((&object["first_ack_ms"]["median"], &object["longest_wait_ms"]["max"]), (&30.into(), &90.into()));
         assert_eq!((&object["failed"], &object["first_ack_ms"]["all"]), (&6.into(), &json!([40, 20, 30])));
     }

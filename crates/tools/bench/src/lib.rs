@@ -1,4 +1,4 @@
-//! `quorate bench`: measurements of real clusters, ours or theirs, made in the same way.
+//! `quorate bench`: runs identical benchmarks against real Quorate, etcd and ZooKeeper clusters.
 
 #![forbid(unsafe_code)]
 
@@ -23,7 +23,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
-/// Kills leaders and says how long writes stood still.
+/// Kills leaders and reports how long writes are unavailable.
 pub fn failover(options: &args::FailoverArgs) -> ExitCode {
     report(async {
         let measured = failover::measure(options).await?;
@@ -31,23 +31,23 @@ pub fn failover(options: &args::FailoverArgs) -> ExitCode {
     })
 }
 
-/// Loads ZooKeeper servers and says what they could do.
+/// Runs a ZooKeeper workload and reports the results.
 pub fn zookeeper(options: &args::ZooKeeperBenchArgs) -> ExitCode {
     report(zookeeper::measure(options))
 }
 
-/// Loads etcd members and says what they could do.
+/// Runs an etcd workload and reports the results.
 pub fn etcd(load: &args::etcd::WorkloadCommand) -> ExitCode {
     report(etcd::measure(load))
 }
 
-/// Prints what was measured, or why nothing was.
+/// Runs a benchmark and prints its report or error.
 fn report(measurement: impl Future<Output = Result<String, String>>) -> ExitCode {
-    // One thread: members are tied to the life of the thread that starts them.
+    // Use one thread, because member processes are killed when the thread that spawned them exits.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("quorate bench: cannot start: {error}");
+            eprintln!("quorate bench: cannot start the async runtime: {error}");
             return ExitCode::FAILURE;
         }
     };
@@ -63,7 +63,7 @@ fn report(measurement: impl Future<Output = Result<String, String>>) -> ExitCode
     }
 }
 
-/// What moves a bar.
+/// Returns a callback that advances `bar`.
 fn moving(bar: &ProgressBar) -> load::ProgressCallback {
     let bar = bar.clone();
     std::rc::Rc::new(move |steps| bar.inc(steps))
@@ -74,6 +74,6 @@ fn progress(total: u64) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
     }
-    let style = ProgressStyle::with_template("{bar:40} {pos} of {len}, {per_sec}, {eta} to go").expect("it is well formed");
+    let style = ProgressStyle::with_template("{bar:40} {pos}/{len}, {per_sec}, ETA {eta}").expect("template is valid");
     ProgressBar::new(total).with_style(style)
 }

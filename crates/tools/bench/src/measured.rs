@@ -1,4 +1,4 @@
-//! The results and resource usage of a load, formatted for people and for programs.
+//! Benchmark results and resource usage, formatted as text or JSON.
 
 use super::usage::Usage;
 use crate::load::RequestStats;
@@ -15,7 +15,7 @@ pub(super) struct UsageMeter<'a> {
 }
 
 impl<'a> UsageMeter<'a> {
-    /// Of the servers with these addresses and process ids.
+    /// Starts measuring `servers`, given as (address, pid) pairs.
     pub(super) fn start(servers: &'a [(String, u32)]) -> UsageMeter<'a> {
         UsageMeter { servers, before: usage(servers), own: own(), started: Instant::now() }
     }
@@ -44,22 +44,22 @@ fn own() -> Usage {
 pub(super) struct OneServerUsage {
     pub(super) address: String,
     pub(super) cpu: Duration,
-    /// What it held afterwards, in bytes.
+    /// Resident memory after the run, in bytes.
     pub(super) memory: u64,
 }
 
-/// The result of running a load.
+/// The result of running a workload.
 pub(super) struct LoadResult {
-    /// From the first request to the last answer.
+    /// Time from the first request to the last response.
     pub(super) elapsed: Duration,
     pub(super) counts: RequestStats,
     pub(super) servers: Vec<OneServerUsage>,
-    /// What this process cost meanwhile.
+    /// CPU time of the load generator.
     client_cpu: Duration,
 }
 
 impl LoadResult {
-    /// Two loads of the same servers, one after the other, as one; memory is the later one's.
+    /// Combines two consecutive runs against the same servers. Memory usage is taken from `later`.
     pub(super) fn and(mut self, later: LoadResult) -> LoadResult {
         self.counts.add(&later.counts);
         for (cost, other) in self.servers.iter_mut().zip(later.servers) {
@@ -84,22 +84,22 @@ impl LoadResult {
         (!self.servers.is_empty()).then(|| self.servers.iter().map(|cost| cost.cpu).sum())
     }
 
-    /// In milliseconds.
+    /// Latency at `quantile`, in milliseconds.
     pub(super) fn quantile(&self, quantile: f64) -> f64 {
         self.counts.latency.value_at_quantile(quantile) as f64 / 1e6
     }
 
-    /// A line each. `what` is one of them, and `many` several: "request", "requests".
+    /// Formats one metric per line. `singular` and `plural` name the unit, such as "request" and "requests".
     pub(super) fn text(&self, what: &str, many: &str) -> String {
         let mut text = String::new();
-        line(&mut text, &format!("{many} a second"), format!("{:.0}", self.throughput()));
+        line(&mut text, &format!("{many} per second"), format!("{:.0}", self.throughput()));
         for (name, quantile) in [("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999), ("longest", 1.0)] {
             line(&mut text, &format!("{name}, milliseconds"), format!("{:.2}", self.quantile(quantile)));
         }
         if let Some(cpu) = self.server_cpu() {
-            line(&mut text, &format!("servers' CPU {} {what}, us", article(what)), format!("{:.1}", self.cpu_per_request(cpu)));
+            line(&mut text, &format!("server CPU for {} {what}, us", article(what)), format!("{:.1}", self.cpu_per_request(cpu)));
         }
-        line(&mut text, "load generator's CPU, us", format!("{:.1}", self.cpu_per_request(self.client_cpu)));
+        line(&mut text, "load generator CPU, us", format!("{:.1}", self.cpu_per_request(self.client_cpu)));
         for cost in &self.servers {
             line(&mut text, &format!("memory of {}, MB", cost.address), format!("{:.1}", cost.memory as f64 / 1e6));
         }
@@ -107,7 +107,7 @@ impl LoadResult {
             line(&mut text, "failed", self.counts.failed.to_string());
         }
         if let Some(why) = &self.counts.failure {
-            writeln!(text, "the first failure: {why}").expect("a string takes everything");
+            writeln!(text, "first error: {why}").expect("writing to a String cannot fail");
         }
         text
     }
@@ -129,14 +129,14 @@ impl LoadResult {
             "server_memory": memory,
             "failed": self.counts.failed,
         });
-        let Value::Object(object) = object else { unreachable!("it is one") };
+        let Value::Object(object) = object else { unreachable!("the literal is a JSON object") };
         object
     }
 }
 
-/// What was measured, and its figure.
+/// Appends a report line with aligned columns.
 pub(super) fn line(text: &mut String, what: &str, value: String) {
-    writeln!(text, "{what:40}{value:>12}").expect("a string takes everything");
+    writeln!(text, "{what:40}{value:>12}").expect("writing to a String cannot fail");
 }
 
 fn article(word: &str) -> &'static str {
@@ -162,18 +162,18 @@ mod tests {
         };
         let text = measured.text("event", "events");
         for told in
-            ["events a second                                  500\n", "servers' CPU an event, us                      100.0\n"]
+            ["events per second                                500\n", "server CPU for an event, us                    100.0\n"]
         {
             assert!(text.contains(told), "{text}");
         }
         assert!(
-            text.contains("the first failure: no leader\n")
+            text.contains("first error: no leader\n")
                 && text.contains("failed                                             2\n"),
             "{text}"
         );
         let object = Value::Object(measured.json());
         assert_eq!((&object["requests_per_second"], &object["client_cpu_us_per_request"]), (&json!(500.0), &json!(20.0)));
-        assert!((object["latency_ms"]["p50"].as_f64().expect("a number") - 5.0).abs() < 0.1, "{object}");
+        assert!((object["latency_ms"]["p50"].as_f64().expect("p50 is a number") - 5.0).abs() < 0.1, "{object}");
         assert_eq!(object["server_memory"][1], json!({"server": "b:1", "bytes": 30_000_000}));
     }
 }

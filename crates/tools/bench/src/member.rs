@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use tokio::process::{Child, Command};
 
-/// A member's process and what is needed to start it again. It ends with this process.
+/// A restartable member process, which exits when this process does.
 pub(super) struct Member {
     pub(super) name: String,
-    /// Where clients reach it.
+    /// Client address.
     pub(super) client: String,
     program: PathBuf,
     arguments: Vec<String>,
@@ -19,12 +19,11 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// One that does not run yet, and will log into `folder`.
+    /// Creates a member that logs to `dir`, without starting it.
     pub(super) fn new(name: String, client: String, program: PathBuf, arguments: Vec<String>, folder: &Path) -> Member {
         Member { log: folder.join(format!("{name}.log")), name, client, program, arguments, child: None }
     }
 
-    /// Starts its process.
     pub(super) fn spawn(&mut self) -> Result<(), String> {
         let log = File::options().create(true).append(true).open(&self.log);
         let log = log.map_err(|error| format!("cannot write {}: {error}", self.log.display()))?;
@@ -40,14 +39,13 @@ impl Member {
         Ok(())
     }
 
-    /// Sends its process a signal.
     pub(super) fn signal(&self, signal: Signal) {
         if let Some(pid) = self.child.as_ref().and_then(Child::id) {
             send(pid, signal);
         }
     }
 
-    /// Waits until its process, which was killed, is gone.
+    /// Waits for the killed process to exit.
     pub(super) async fn reap(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.wait().await;
@@ -55,7 +53,7 @@ impl Member {
     }
 }
 
-/// What `cargo xtask peers` has fetched under this name: beside this binary's own target folder, or in the present one.
+/// Locates a download of `cargo xtask peers`, in this binary's target directory or in `./target`.
 pub(super) fn peer(name: &str) -> Option<PathBuf> {
     let own = this_program();
     let targets = own.ancestors().map(Path::to_owned).chain([PathBuf::from("target")]);

@@ -1,4 +1,4 @@
-//! Puts to one etcd member, one every few milliseconds, none waiting for another.
+//! Open-loop writer that sends a put to one etcd member every few milliseconds.
 
 use super::failover::{GIVE_UP, WRITE_EVERY, WriteOutcome};
 use etcd_client::Endpoint;
@@ -12,7 +12,7 @@ pub(super) async fn connect(url: &str) -> Result<Channel, String> {
     Endpoint::plain(url).connect(Duration::from_secs(2)).await.map_err(|why| format!("{url}: {why}"))
 }
 
-/// Sends puts until it is aborted; each goes on by itself.
+/// Sends puts until aborted, each in a separate task.
 pub(super) async fn send(survivor: usize, channel: Channel, fates: mpsc::UnboundedSender<WriteOutcome>) {
     let client = KvClient::new(channel);
     let mut clock = tokio::time::interval(WRITE_EVERY);
@@ -26,9 +26,9 @@ pub(super) async fn send(survivor: usize, channel: Channel, fates: mpsc::Unbound
             let error = match tokio::time::timeout(GIVE_UP, client.put(put)).await {
                 Ok(Ok(_)) => None,
                 Ok(Err(status)) => Some(status.message().to_owned()),
-                Err(_) => Some(format!("no answer within {} s", GIVE_UP.as_secs())),
+                Err(_) => Some(format!("no response within {} s", GIVE_UP.as_secs())),
             };
-            // Nobody listens any more if the measurement was given up.
+            // The receiver is gone if the measurement was aborted.
             let _ = fates.send(WriteOutcome { sent, answered: Instant::now(), error });
         });
     }

@@ -1,5 +1,5 @@
-//! setData to one ZooKeeper server, one every few milliseconds, none waiting for another. When the server lets its clients go (which all
-//! servers do while there is no leader) the client comes back with its session as soon as it is let in.
+//! Open-loop writer that sends a setData to one ZooKeeper server every few milliseconds. Servers disconnect their clients while
+//! there is no leader; the writer resumes its session as soon as the server accepts it.
 
 use super::failover::{WRITE_EVERY, WriteOutcome};
 use bytes::{Bytes, BytesMut};
@@ -12,17 +12,16 @@ use zookeeper_client::{ClientError, Connection, Session};
 use zookeeper_wire::client::RequestWithHeader;
 use zookeeper_wire::opcode;
 
-/// Longer than any election that is waited for.
+/// Longer than any election that the benchmark waits for.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(40);
-/// How long a server may take to let a client in, before it is asked again.
+/// Timeout for each reconnection attempt.
 const LET_IN_WITHIN: Duration = Duration::from_secs(1);
 
-/// A client of one server.
 pub(super) struct ZooKeeperFailoverWriter {
     server: String,
     session: Session,
     connection: Option<Connection>,
-    /// When each write left that has no answer yet, in order.
+    /// Send times of the pending writes, oldest first.
     under_way: VecDeque<Instant>,
 }
 
@@ -43,10 +42,10 @@ impl ZooKeeperFailoverWriter {
         })
     }
 
-    /// Writes until it is aborted.
+    /// Writes until aborted.
     pub(super) async fn send(mut self, fates: mpsc::UnboundedSender<WriteOutcome>) {
         let mut clock = tokio::time::interval(WRITE_EVERY);
-        // While the client is let in nothing is written.
+        // Do not make up for writes missed while reconnecting.
         clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut out = BytesMut::new();
         for n in 1i32.. {
@@ -63,7 +62,7 @@ impl ZooKeeperFailoverWriter {
                 _ = clock.tick() => {
                     out.clear();
                     let data = Some(Bytes::from(n.to_string()));
-                    // Below are the numbers of the client's own first requests.
+                    // Lower xids are reserved for the connection's setup requests.
                     RequestWithHeader::write(n.saturating_add(1000), WriteOp::SetData { path: path(&self.session), data, version: -1 }).encode(&mut out);
                     self.under_way.push_back(Instant::now());
                     connection.send(&out).await.err()
@@ -84,14 +83,14 @@ impl ZooKeeperFailoverWriter {
     }
 }
 
-/// Tells of the writes whose answers have come.
+/// Reports the outcome of each write whose reply has arrived.
 fn answered(
     connection: &mut Connection,
     under_way: &mut VecDeque<Instant>,
     fates: &mpsc::UnboundedSender<WriteOutcome>,
 ) -> Result<(), ClientError> {
     while let Some(frame) = connection.frame_at_hand()? {
-        let Some(sent) = under_way.pop_front() else { return Err(ClientError::Connection("a reply to nothing".to_owned())) };
+        let Some(sent) = under_way.pop_front() else { return Err(ClientError::Connection("received a reply with no request pending".to_owned())) };
         // xid, zxid, err
         let code = frame.get(12..16).and_then(|bytes| bytes.try_into().ok()).map_or(-1, i32::from_be_bytes);
         let error = (code != 0).then(|| format!("error {code}"));

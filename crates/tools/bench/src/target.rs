@@ -1,4 +1,4 @@
-//! The etcd cluster or ZooKeeper ensemble whose leader is killed, and how to write to it.
+//! The etcd cluster or ZooKeeper ensemble under test in the failover benchmark.
 
 use super::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use super::failover::WriteOutcome;
@@ -42,7 +42,7 @@ impl FailoverTestCluster {
             .map(FailoverTestCluster::Etcd)
     }
 
-    /// Waits until all members are well; returns the index of the one that leads.
+    /// Waits until all members are healthy and returns the leader's index.
     pub(super) async fn healthy(&self) -> Result<usize, String> {
         match self {
             FailoverTestCluster::Etcd(cluster) => cluster.healthy().await,
@@ -71,7 +71,7 @@ impl FailoverTestCluster {
         }
     }
 
-    /// Starts writing continuously to every member except `leader`. The outcome of each write is sent to `fates`.
+    /// Starts writing continuously to every member except `leader`. Each result is sent to `outcomes`.
     pub(super) async fn write_to_survivors(
         &self,
         leader: usize,

@@ -8,16 +8,16 @@ use std::time::Duration;
 /// The CPU time and memory that a process has used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Usage {
-    /// Time on a processor, of all its threads, in user and kernel mode.
+    /// User and system CPU time of all threads.
     pub(super) cpu: Duration,
-    /// Memory that it holds now, in bytes.
+    /// Resident memory in bytes.
     pub(super) memory: u64,
-    /// The most that it ever held.
+    /// Peak resident memory in bytes.
     pub(super) peak: u64,
 }
 
 impl Usage {
-    /// Of a process of this machine. `None` if there is no such process.
+    /// Reads the usage of a local process. Returns `None` if it does not exist.
     pub(super) fn of(pid: u32) -> Option<Usage> {
         if cfg!(target_os = "macos") {
             let output = Command::new("ps").args(["-o", "time=", "-o", "rss=", "-p", &pid.to_string()]).output().ok()?;
@@ -30,7 +30,7 @@ impl Usage {
     }
 }
 
-/// The processes behind addresses such as "127.0.0.1:2379" or "http://localhost:2379", as far as they are of this machine.
+/// Finds the processes listening on addresses such as "127.0.0.1:2379" or "http://localhost:2379". Skips remote addresses.
 pub(super) fn processes(addresses: &[String]) -> Vec<(String, u32)> {
     addresses.iter().filter_map(|address| Some((address.clone(), process(address)?))).collect()
 }
@@ -41,7 +41,7 @@ fn process(address: &str) -> Option<u32> {
     local.then(|| listener(port.parse().ok()?)).flatten()
 }
 
-/// utime and stime of a line like `/proc/1/stat` (proc_pid_stat(5)); the name in it may hold blanks and brackets.
+/// Sums utime and stime from `/proc/PID/stat` (proc_pid_stat(5)). The command name may contain spaces and parentheses.
 fn cpu(stat: &str, ticks_per_second: u64) -> Option<Duration> {
     let (_, after_name) = stat.rsplit_once(')')?;
     let mut fields = after_name.split_whitespace().skip(11);
@@ -50,7 +50,7 @@ fn cpu(stat: &str, ticks_per_second: u64) -> Option<Duration> {
     Some(Duration::from_millis((user + kernel) * 1000 / ticks_per_second.max(1)))
 }
 
-/// A line such as VmRSS of `/proc/1/status`.
+/// Parses a field of `/proc/PID/status`, such as VmRSS, into bytes.
 fn memory(status: &str, name: &str) -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix(name))?;
     Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn a_server_is_found_by_where_it_listens() {
         let here = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| Ok((listener.local_addr()?, listener)));
-        let (address, _listener) = here.expect("a free port");
+        let (address, _listener) = here.expect("bind a free port");
         let addresses = [format!("http://{address}"), "192.0.2.1:2379".to_owned()];
         assert_eq!(processes(&addresses), [(format!("http://{address}"), std::process::id())]);
     }

@@ -13,7 +13,7 @@ use crate::args::ZooKeeperBenchArgs;
 use bytes::Bytes;
 use zookeeper_client::ZkTlsArgs;
 
-/// The tick, in milliseconds, of servers that are started here, and how many of them they may be silent: ZooKeeper's own sample's.
+/// `tickTime` and `syncLimit` for locally started servers, from ZooKeeper's sample configuration.
 const TICK: u64 = 2000;
 const SYNC_LIMIT: u64 = 5;
 
@@ -43,7 +43,7 @@ async fn with(options: &ZooKeeperBenchArgs, servers: &[String], encryption: &ZkT
         && let Some(client) = clients.first_mut()
         && clients::clean(client).await.is_err()
     {
-        eprintln!("quorate bench: the nodes below {} are left there", clients::root());
+        eprintln!("quorate bench: failed to delete the nodes under {}", clients::root());
     }
     for client in clients {
         client.close().await;

@@ -3,109 +3,109 @@
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
-/// What to do to the members.
+/// The etcd workloads.
 #[derive(Subcommand)]
 pub enum WorkloadCommand {
     /// Write keys
     #[command(after_help = "Example: quorate bench etcd put --clients 1000 --peer go")]
     Put(KeyWorkloadArgs),
-    /// Read keys, one a request
+    /// Read one key per request
     #[command(after_help = "Example: quorate bench etcd range --consistency serializable")]
     Range {
         #[command(flatten)]
         requests: KeyWorkloadArgs,
-        /// Whether a quorum has to confirm that nothing newer is there
+        /// Read consistency
         #[arg(long, default_value = "linearizable")]
         consistency: Consistency,
     },
-    /// Compare a key with what its client wrote last, and write it, in one transaction
+    /// Run compare-and-swap transactions against each client's last write
     #[command(after_help = "Example: quorate bench etcd txn --clients 10")]
     Txn(KeyWorkloadArgs),
-    /// Write keys that are watched, and see when the watchers are told
-    #[command(after_help = "Examples:\n  quorate bench etcd watch --watchers 10000 --streams 100\n  \
-                            quorate bench etcd watch --never-read     puts beside a watcher that never reads, and without it")]
+    /// Write watched keys and measure event latency
+    #[command(after_help = "Examples:\n  quorate bench etcd watch --watchers 10000 --streams 100\n  quorate bench etcd watch --never-read     \
+         compare puts with and without a stalled watcher")]
     Watch(WatchArgs),
-    /// Write keys alone, and then beside clients that list much again and again
+    /// Compare puts with and without concurrent large range reads
     #[command(after_help = "Example: quorate bench etcd lists --megabytes 1000 --clients 10")]
     Lists(ListArgs),
-    /// Grant leases, and keep them alive
+    /// Grant leases and send keep-alives
     #[command(after_help = "Example: quorate bench etcd lease --leases 100000 --total 500000")]
     Lease(LeaseArgs),
-    /// Do what Kubernetes does: guarded writes of 1 to 30 KB, lists in pages, watches of whole kinds, leases, compactions
+    /// Simulate Kubernetes: conditional writes of 1 to 30 KB, paginated lists, prefix watches, leases and compactions
     #[command(after_help = "Example: quorate bench etcd kubernetes --objects 10000 --peer go")]
     Kubernetes(KubernetesArgs),
-    /// Do nothing, or have watchers that are told nothing
+    /// Measure idle resource usage, optionally with watchers that receive no events
     #[command(after_help = "Example: quorate bench etcd idle --watchers 10000 --streams 100")]
     Idle(IdleArgs),
-    /// See what memory many keys take
+    /// Measure memory usage with a large keyspace
     #[command(after_help = "Example: quorate bench etcd memory --keys 10000000")]
     Memory(FillArgs),
-    /// See how long a member with many keys takes to start
+    /// Measure startup time with a large keyspace
     #[command(after_help = "Example, with a keyspace of 1 GiB: quorate bench etcd startup --keys 3835000")]
     Startup(FillArgs),
 }
 
-/// Whose members.
+/// Selects the cluster to benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct ServerArgs {
-    /// Members that run already, apart by commas [default: some are started for it]
+    /// Comma-separated endpoints of a running cluster [default: start a local cluster]
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["peer", "members", "dir", "binary"])]
     pub(crate) endpoints: Vec<String>,
-    /// Whose members to start
+    /// Server implementation to start
     #[arg(long, default_value = "quorate")]
     pub(crate) peer: EtcdServerKind,
-    /// The path of another binary
+    /// Path of a different server binary to benchmark
     #[arg(long)]
     pub(crate) binary: Option<PathBuf>,
-    /// How many members to start [default: 3; 1 for memory and startup]
+    /// Number of members to start [default: 3; 1 for memory and startup]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) members: Option<u16>,
-    /// Where they keep their data [default: the folder for temporary files]
+    /// Parent directory for the members' data [default: the system temporary directory]
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
-    /// Encrypt everything, with certificates made for it
+    /// Use TLS for all connections, with generated certificates
     #[arg(long, conflicts_with = "endpoints")]
     pub(crate) tls: bool,
-    /// Print one JSON object
+    /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum EtcdServerKind {
-    /// This binary's
+    /// Quorate (this binary)
     Quorate,
-    /// The Go etcd 3.5.16 that `cargo xtask peers` fetched
+    /// Go etcd 3.5.16, fetched by `cargo xtask peers`
     #[value(alias = "etcd")]
     Go,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum Consistency {
-    /// As of now, confirmed by a quorum
+    /// Up to date, confirmed by a quorum
     #[value(alias = "l")]
     Linearizable,
-    /// Whatever the member that answers has
+    /// Served from the member's local state, possibly stale
     #[value(alias = "s")]
     Serializable,
 }
 
-/// Who asks, and what the keys are.
+/// Client concurrency and key sizes.
 #[derive(Args, Clone, Debug)]
 pub struct ClientArgs {
-    /// How many clients, each with one request under way
+    /// Number of clients, each with one request in flight
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) clients: u32,
-    /// How many connections they share, spread over the members [default: one a client, and at most 100]
+    /// Number of connections, spread across the members [default: one per client, at most 100]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: Option<u32>,
-    /// Bytes a value
+    /// Value size in bytes
     #[arg(long, default_value_t = 256)]
     pub(crate) value_size: usize,
-    /// Bytes a key
+    /// Key size in bytes
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u16).range(24..=4096))]
     pub(crate) key_size: u16,
-    /// Leave the keys there
+    /// Do not delete the keys afterwards
     #[arg(long)]
     pub(crate) keep: bool,
 }
@@ -114,10 +114,10 @@ pub struct ClientArgs {
 pub struct KeyWorkloadArgs {
     #[command(flatten)]
     pub(crate) clients: ClientArgs,
-    /// How many requests in all
+    /// Total number of requests
     #[arg(long, default_value_t = 100_000)]
     pub(crate) total: u64,
-    /// How many different keys
+    /// Number of distinct keys
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
     #[command(flatten)]
@@ -126,19 +126,20 @@ pub struct KeyWorkloadArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct WatchArgs {
-    /// How many watchers, each of one key
+    /// Number of watchers, each watching one key
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) watchers: u32,
-    /// How many streams they share
+    /// Number of watch streams shared by the watchers
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) streams: u32,
-    /// How many puts in all
+    /// Total number of puts
     #[arg(long, default_value_t = 20_000)]
     pub(crate) total: u64,
-    /// How many different keys are written and watched
+    /// Number of distinct keys to write and watch
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
-    /// Instead: puts alone, and beside one watcher of everything at each member that never reads, in turn
+    /// Instead of event latency, compare puts with and without stalled watchers: one per member, which watches all keys and never
+    /// reads
     #[arg(long)]
     pub(crate) never_read: bool,
     #[command(flatten)]
@@ -149,13 +150,13 @@ pub struct WatchArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct ListArgs {
-    /// How many clients list, spread over the members
+    /// Number of listing clients, spread across the members
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) lists: u16,
-    /// How much each list has, in values of 1000 bytes
+    /// Size of each list in MB, made up of 1000-byte values
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub(crate) megabytes: u16,
-    /// How many puts alone. Beside the lists they are repeated for at least 8 seconds
+    /// Number of baseline puts. With concurrent lists, they are repeated for at least 8 seconds
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) total: u64,
     #[command(flatten)]
@@ -166,16 +167,16 @@ pub struct ListArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct LeaseArgs {
-    /// How many leases to grant
+    /// Number of leases to grant
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub(crate) leases: u32,
-    /// How many keep-alives in all
+    /// Total number of keep-alives
     #[arg(long, default_value_t = 100_000)]
     pub(crate) total: u64,
-    /// How many clients, each with one request under way and a stream of keep-alives of its own
+    /// Number of clients, each with one request in flight and one keep-alive stream
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) clients: u32,
-    /// How many connections they share, spread over the members [default: one a client, and at most 100]
+    /// Number of connections, spread across the members [default: one per client, at most 100]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: Option<u32>,
     #[command(flatten)]
@@ -184,25 +185,25 @@ pub struct LeaseArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct KubernetesArgs {
-    /// How many apiservers, each with one connection and a watch of all objects
+    /// Number of apiservers, each with one connection and a watch on all objects
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) apiservers: u32,
-    /// How many clients they have together, each with one request under way
+    /// Total number of clients, each with one request in flight
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) clients: u32,
-    /// How many objects
+    /// Number of objects
     #[arg(long, default_value_t = 2000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub(crate) objects: u32,
-    /// How many requests in all
+    /// Total number of requests
     #[arg(long, default_value_t = 30_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) total: u64,
-    /// Requests a second; late ones catch up, and their delay counts as latency [default: as many as the members take]
+    /// Target requests per second; delayed requests catch up, and the delay counts as latency [default: unlimited]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
     /// Seconds between compactions; two intervals of history must fit into the quota. Ignored with --endpoints [default with --rate: 300, as in Kubernetes]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "compact_every")]
     pub(crate) compact_seconds: Option<u64>,
-    /// Requests between compactions, instead. Ignored with --endpoints [default without --rate: 10000]
+    /// Number of requests between compactions. Ignored with --endpoints [default without --rate: 10000]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1000..))]
     pub(crate) compact_every: Option<u64>,
     #[command(flatten)]
@@ -211,16 +212,16 @@ pub struct KubernetesArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct IdleArgs {
-    /// How long to look, in seconds
+    /// Measurement duration in seconds
     #[arg(long, default_value_t = 10)]
     pub(crate) seconds: u64,
-    /// How many watchers, each of a key that is never written
+    /// Number of watchers, each watching a key that is never written
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=10_000_000))]
     pub(crate) watchers: u32,
-    /// How many streams they share
+    /// Number of watch streams shared by the watchers
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) streams: u32,
-    /// How many connections these share, spread over the members
+    /// Number of connections shared by the streams, spread across the members
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: u32,
     #[command(flatten)]
@@ -229,16 +230,16 @@ pub struct IdleArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct FillArgs {
-    /// How many keys
+    /// Number of keys
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
-    /// Bytes a value
+    /// Value size in bytes
     #[arg(long, default_value_t = 256)]
     pub(crate) value_size: usize,
-    /// Bytes a key
+    /// Key size in bytes
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u16).range(24..=4096))]
     pub(crate) key_size: u16,
-    /// How many keys are written in one transaction
+    /// Number of keys per transaction
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) batch: u16,
     #[command(flatten)]

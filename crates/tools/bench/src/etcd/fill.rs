@@ -1,4 +1,5 @@
-//! Fills a cluster with many keys. They are written in big transactions, because the subject is the filled cluster, not the writing.
+//! Fills a cluster with keys and measures its memory usage. Large transactions speed up the fill, which is not what is being
+//! measured.
 
 use super::requests::connect;
 use super::servers::{Servers, whose};
@@ -16,14 +17,14 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tonic::{Code, Status};
 
-/// Transactions as large as the bench makes them, and more data than a member takes by default.
+/// Raises the transaction size limit and the storage quota.
 pub(super) const FLAGS: [&str; 2] = ["--max-txn-ops=65535", "--quota-backend-bytes=68719476736"];
-/// How many transactions are under way.
+/// Number of concurrent transactions.
 const WRITERS: u32 = 8;
-/// What was written last is still on its way to the data file for a moment.
+/// Time for the last writes to be flushed to the data file.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// See what memory many keys take.
+/// Measures memory usage with a large keyspace.
 pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     let servers = started(options).await?;
     let measured = with(options, &servers).await;
@@ -31,10 +32,10 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     measured
 }
 
-/// Only members that were started for it: what else is in others would count, too.
+/// Starts a new cluster, because existing data would skew the results.
 pub(super) async fn started(options: &FillArgs) -> Result<Servers, String> {
     if !options.servers.endpoints.is_empty() {
-        return Err("this is measured only with members that are started for it; leave --endpoints away".to_owned());
+        return Err("this workload needs a newly started cluster; omit --endpoints".to_owned());
     }
     Servers::find(&options.servers, 1, &FLAGS).await
 }
@@ -60,20 +61,20 @@ async fn with(options: &FillArgs, servers: &Servers) -> Result<String, String> {
 
 fn told(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> String {
     let mut text = format!(
-        "{} keys of {} bytes with values of {}, {} a transaction: {:.0} MB\n\n",
+        "{} keys of {} bytes with {}-byte values, {} per transaction: {:.0} MB\n\n",
         options.keys,
         options.key_size,
         options.value_size,
         options.batch,
         keyspace_bytes(options) as f64 / 1e6
     );
-    line(&mut text, "seconds to write them", format!("{:.1}", took.as_secs_f64()));
+    line(&mut text, "fill time, s", format!("{:.1}", took.as_secs_f64()));
     for MemberMemory { server, empty, filled } in held {
         let mut memory =
             |what: &str, bytes: u64| line(&mut text, &format!("{server} {what}, MB"), format!("{:.1}", bytes as f64 / 1e6));
         memory("empty", empty.memory);
-        memory("with them", filled.memory);
-        memory("at its most", filled.peak);
+        memory("filled", filled.memory);
+        memory("peak", filled.peak);
     }
     text
 }
@@ -101,12 +102,12 @@ fn told_json(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> Strin
     format!("{object}\n")
 }
 
-/// How much keys and values are, without what a store needs besides.
+/// Total size of the keys and values, without storage overhead.
 pub(super) fn keyspace_bytes(options: &FillArgs) -> u64 {
     options.keys * (u64::from(options.key_size) + options.value_size as u64)
 }
 
-/// Writes the keys into members that have none.
+/// Fills an empty cluster.
 pub(super) async fn write(options: &FillArgs, servers: &Servers) -> Result<(), String> {
     let connections = connect(&servers.members, WRITERS, None).await?;
     let value = Bytes::from(vec![b'x'; options.value_size]);
@@ -116,7 +117,7 @@ pub(super) async fn write(options: &FillArgs, servers: &Servers) -> Result<(), S
     filled
 }
 
-/// Writes keys with the numbers below `keys`, `batch` in a transaction.
+/// Writes keys `0..keys`, `batch` per transaction.
 pub(super) async fn fill(
     connections: &[Connection],
     keys: u64,
@@ -137,12 +138,12 @@ pub(super) async fn fill(
     let writers = (0..WRITERS as usize).map(writer).collect();
     let counts = drive(writers, keys.div_ceil(batch), moving(&ProgressBar::hidden())).await?;
     match counts.failure {
-        Some(why) => Err(format!("not all keys could be written: {why}")),
+        Some(why) => Err(format!("failed to write all keys: {why}")),
         None => Ok(()),
     }
 }
 
-/// How a member refuses what it could not keep up with, and how long to wait then.
+/// The error with which a member signals backpressure.
 const TOO_MANY: &str = "etcdserver: too many requests";
 const BREATH: Duration = Duration::from_millis(50);
 
@@ -159,7 +160,7 @@ impl LoadClient for Writer {
     async fn ask(&mut self, number: u64) -> Result<(), Status> {
         let from = number * self.batch;
         let until = (from + self.batch).min(self.keys);
-        // A member that takes no more until its disk has caught up says so, and nothing of what it refused was done.
+        // Backpressure from a slow disk. The rejected transaction was not applied, so retry it.
         while let Err(status) = self.client.txn(keys::batch(from..until, self.key_size, &self.value)).await {
             if status.code() != Code::ResourceExhausted || status.message() != TOO_MANY {
                 return Err(status);

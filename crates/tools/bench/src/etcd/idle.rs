@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// After a start or new watchers, until it is quiet.
+/// Time for members to become idle after startup or watcher creation.
 const SETTLE: Duration = Duration::from_secs(2);
 
 /// The memory and CPU usage of an idle member.
@@ -18,7 +18,7 @@ struct IdleMemberUsage {
     server: String,
     /// In bytes.
     memory: u64,
-    /// Processor time a second.
+    /// CPU time per second.
     cpu: Duration,
 }
 
@@ -32,7 +32,7 @@ pub(super) async fn measure(options: &IdleArgs) -> Result<String, String> {
 
 async fn with(options: &IdleArgs, servers: &Servers) -> Result<(Vec<IdleMemberUsage>, Vec<IdleMemberUsage>), String> {
     if servers.processes.is_empty() {
-        return Err("none of the members runs on this machine, so what they cost cannot be seen".to_owned());
+        return Err("cannot measure resource usage: no member runs on this machine".to_owned());
     }
     let alone = look(options, servers).await;
     if options.watchers == 0 {
@@ -62,14 +62,14 @@ async fn look(options: &IdleArgs, servers: &Servers) -> Vec<IdleMemberUsage> {
     servers.processes.iter().zip(before.into_iter().zip(usage())).map(rest).collect()
 }
 
-/// What one watcher costs all members together, in bytes.
+/// Memory per watcher in bytes, summed over all members.
 fn each(options: &IdleArgs, alone: &[IdleMemberUsage], watched: &[IdleMemberUsage]) -> Option<f64> {
     let sum = |rests: &[IdleMemberUsage]| rests.iter().map(|rest| rest.memory as f64).sum::<f64>();
     (!watched.is_empty()).then(|| (sum(watched) - sum(alone)) / f64::from(options.watchers))
 }
 
 fn told(options: &IdleArgs, alone: &[IdleMemberUsage], watched: &[IdleMemberUsage]) -> String {
-    let mut text = format!("{} s of nothing\n\n", options.seconds);
+    let mut text = format!("idle for {} s\n\n", options.seconds);
     let mut lines = |what: &str, rests: &[IdleMemberUsage]| {
         for IdleMemberUsage { server, memory, cpu } in rests {
             line(&mut text, &format!("memory of {server}{what}, MB"), format!("{:.1}", *memory as f64 / 1e6));
@@ -79,7 +79,7 @@ fn told(options: &IdleArgs, alone: &[IdleMemberUsage], watched: &[IdleMemberUsag
     lines("", alone);
     lines(" watched", watched);
     if let Some(bytes) = each(options, alone, watched) {
-        line(&mut text, "bytes a watcher, all members together", format!("{bytes:.0}"));
+        line(&mut text, "bytes per watcher, all members", format!("{bytes:.0}"));
     }
     text
 }

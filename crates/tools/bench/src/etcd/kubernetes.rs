@@ -1,10 +1,10 @@
-//! A load modelled on Kubernetes. Each apiserver has one connection, and watches all objects on it. Of 1000 requests:
+//! A workload modeled on Kubernetes. Each apiserver has one connection, on which it watches all objects.
 //!
-//! | | |
+//! | Per 1000 requests | Operation |
 //! |---|---|
-//! | 600 | write an object of 1 to 30 KB, if it has not changed |
-//! | 50 | delete one in the same way, or create it again |
-//! | 98 | create an event, which hangs on a lease |
+//! | 600 | conditionally update an object of 1 to 30 KB |
+//! | 50 | conditionally delete an object, or recreate it |
+//! | 98 | create an event attached to a lease |
 //! | 250 | read an object |
 //! | 2 | list all objects of a kind, in pages of 500 |
 
@@ -31,20 +31,20 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tonic::Status;
 
-/// Kinds of objects that are watched.
+/// The watched object kinds.
 const KINDS: [&str; 2] = ["pods", "configmaps"];
-/// The sizes of objects, in turn.
+/// Object sizes, assigned round-robin.
 const KILOBYTES: [usize; 10] = [1, 1, 2, 2, 3, 4, 6, 8, 12, 30];
 const PAGE: i64 = 500;
-/// An apiserver hangs so many events on one lease, of so many seconds.
+/// Number of events that an apiserver attaches to one lease.
 const EVENTS_A_LEASE: u64 = 1000;
 const EVENT_TTL: i64 = 3660;
-/// How long watchers may take for the last changes.
+/// Timeout for watchers to receive the last changes.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> {
     if options.objects < options.clients {
-        return Err(format!("each client needs an object of its own: give --objects {} or more", options.clients));
+        return Err(format!("each client needs at least one object: pass --objects {} or more", options.clients));
     }
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let measured = with(options, &servers).await;
@@ -69,7 +69,7 @@ async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult
     let connections = connect_all(&servers.members, options.apiservers as usize).await?;
     let shared = Rc::new(SharedLoadState {
         value: vec![b'x'; 30 << 10].into(),
-        // The history of members that run already is not ours to compact.
+        // Never compact the history of an external cluster.
         compaction: servers.cluster.is_some().then(|| CompactionInterval::of(options)),
         rate: options.rate,
         ..SharedLoadState::default()
@@ -102,7 +102,7 @@ async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult
     let (owed, ended) = (shared.changes.get() * u64::from(options.apiservers), Instant::now());
     while shared.heard.get() < owed {
         if ended.elapsed() > PATIENCE {
-            return Err(format!("watchers were told {} of {owed} changes", shared.heard.get()));
+            return Err(format!("watchers received only {} of {owed} events", shared.heard.get()));
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -111,7 +111,7 @@ async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult
     if servers.cluster.is_none() {
         clean(&connections[0]).await;
         for id in shared.leases.take() {
-            // One that is left ends by itself.
+            // If revocation fails, the lease eventually expires.
             let _ = leases(&connections[0]).lease_revoke(LeaseRevokeRequest { id }).await;
         }
     }
@@ -144,17 +144,17 @@ struct SharedLoadState {
     value: Bytes,
     compaction: Option<CompactionInterval>,
     rate: Option<u32>,
-    /// When the first request was made.
+    /// Time of the first request.
     begun: OnceCell<Instant>,
-    /// How many intervals between compactions have begun, and how many compactions were made.
+    /// Number of compaction intervals started.
     intervals: Cell<u64>,
     compactions: Cell<u64>,
-    /// The newest revision, and which that was at the last compaction.
+    /// The latest revision. `compact_to` is its value at the previous compaction.
     revision: Cell<i64>,
     compact_to: Cell<i64>,
-    /// Up to where that compaction went.
+    /// The target revision of the previous compaction.
     compacted: Cell<i64>,
-    /// The number of object changes, and the number of events that all watchers together received.
+    /// Number of object changes, each of which every apiserver should receive.
     changes: Cell<u64>,
     heard: Cell<u64>,
     events: Cell<u64>,
@@ -166,7 +166,7 @@ impl SharedLoadState {
         *self.begun.get_or_init(Instant::now)
     }
 
-    /// Whether this request is the first of an interval between compactions.
+    /// Whether request `number` starts a new compaction interval.
     fn begins_interval(&self, number: u64) -> bool {
         match self.compaction {
             None => false,
@@ -182,7 +182,7 @@ impl SharedLoadState {
 struct Object {
     key: Bytes,
     bytes: usize,
-    /// When it was last written; 0: it is not there.
+    /// The mod revision, or 0 if the object does not exist.
     revision: i64,
 }
 
@@ -194,7 +194,7 @@ impl Object {
     }
 }
 
-/// A client of an apiserver, with objects that nobody else changes.
+/// An apiserver client that is the only writer of its objects.
 struct Controller {
     connection: Connection,
     kv: KvClient<Connection>,
@@ -213,7 +213,7 @@ impl LoadClient for Controller {
             return self.compact().await;
         }
         self.next = (self.next + 1) % self.objects.len();
-        // A factor that shares no divisor with 1000 mixes the kinds.
+        // A multiplier coprime to 1000 interleaves the request types.
         match number * 387 % 1000 {
             ..600 => self.write().await,
             600..650 if self.objects[self.next].revision == 0 => self.write().await,
@@ -263,7 +263,7 @@ impl Controller {
         self.guarded(key, 0, Request::RequestPut(put)).await.map(drop)
     }
 
-    /// Changes a key if it was last written at `revision`, and reads it otherwise. Returns the new revision.
+    /// Applies `change` if the key's mod revision equals `revision`, and reads the key otherwise. Returns the new revision.
     async fn guarded(&mut self, key: Bytes, revision: i64, change: Request) -> Result<i64, Status> {
         let compare = Compare {
             result: CompareResult::Equal.into(),
@@ -277,14 +277,14 @@ impl Controller {
             TxnRequest { compare: vec![compare], success: only(change), failure: only(Request::RequestRange(get(key))) };
         let answer = self.kv.txn(request).await?.into_inner();
         if !answer.succeeded {
-            return Err(Status::aborted(format!("somebody else has written below {PREFIX}")));
+            return Err(Status::aborted(format!("another client modified a key under {PREFIX}")));
         }
         let revision = answer.header.map_or(0, |header| header.revision);
         self.shared.revision.update(|newest| newest.max(revision));
         Ok(revision)
     }
 
-    /// All pages are of the revision of the first.
+    /// Reads all pages at the revision of the first.
     async fn list(&mut self, kind: &str) -> Result<(), Status> {
         let (key, range_end) = range(kind);
         let mut request = RangeRequest { key, range_end, limit: PAGE, ..Default::default() };
@@ -298,10 +298,10 @@ impl Controller {
         }
     }
 
-    /// Up to the revision that was the newest at the last compaction.
+    /// Compacts to the revision that was current at the previous compaction.
     async fn compact(&mut self) -> Result<(), Status> {
         match self.shared.compact_to.replace(self.shared.revision.get()) {
-            // At the start, or after an interval without writes.
+            // Nothing to compact at the start or after an interval without writes.
             revision if revision == self.shared.compacted.replace(revision) => self.kv.range(get(PREFIX.into())).await.map(drop),
             revision => {
                 self.kv.compact(CompactionRequest { revision, physical: false }).await?;
@@ -316,7 +316,7 @@ fn get(key: Bytes) -> RangeRequest {
     RangeRequest { key, ..Default::default() }
 }
 
-/// All objects of a kind.
+/// The key range of all objects of `kind`.
 fn range(kind: &str) -> (Bytes, Bytes) {
     (format!("{PREFIX}{kind}/").into(), format!("{PREFIX}{kind}0").into())
 }

@@ -1,4 +1,4 @@
-//! Leases: grants, then keep-alives.
+//! Measures lease grants, then keep-alives.
 
 use super::requests::connect;
 use super::servers::{Servers, whose};
@@ -20,9 +20,9 @@ use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
-/// Longer than the bench.
+/// Lease TTL in seconds, long enough to outlast the benchmark.
 const TTL: i64 = 3600;
-/// How long a member may take to open a stream.
+/// Timeout for opening a keep-alive stream.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) async fn measure(options: &LeaseArgs) -> Result<String, String> {
@@ -50,7 +50,7 @@ async fn with(options: &LeaseArgs, servers: &Servers) -> Result<String, String> 
     for index in clients.clone() {
         let opened = tokio::time::timeout(PATIENCE, KeepAliveClient::open(at(index), Rc::clone(&leases))).await;
         let opened = opened
-            .map_err(|_| "a stream of keep-alives did not open; if the member limits its streams, use more --connections")?;
+            .map_err(|_| "timed out opening a keep-alive stream; if the member limits concurrent streams, increase --connections")?;
         keepers.push(opened.map_err(|status| status.message().to_owned())?);
     }
     let bar = progress(options.total);
@@ -63,7 +63,7 @@ async fn with(options: &LeaseArgs, servers: &Servers) -> Result<String, String> 
         let revokers = clients.map(|index| Revoker { client: at(index), leases: Rc::clone(&leases) }).collect();
         let revoked = drive(revokers, leases.len() as u64, moving(&indicatif::ProgressBar::hidden())).await;
         if revoked.is_err() || revoked.is_ok_and(|counts| counts.failed > 0) {
-            eprintln!("quorate bench: some leases are left there; they end within {TTL} s");
+            eprintln!("quorate bench: failed to revoke some leases; they expire within {TTL} s");
         }
     } else {
         confirm(&connections[0], leases.len()).await?;
@@ -91,12 +91,12 @@ async fn with(options: &LeaseArgs, servers: &Servers) -> Result<String, String> 
     })
 }
 
-/// What was measured must have happened.
+/// Checks that all granted leases exist.
 async fn confirm(connection: &Connection, granted: usize) -> Result<(), String> {
     let listed = client(connection).lease_leases(LeaseLeasesRequest {}).await.map_err(|status| status.message().to_owned())?;
     match listed.get_ref().leases.len() {
         count if count == granted => Ok(()),
-        count => Err(format!("{granted} leases were granted, and {count} are there")),
+        count => Err(format!("granted {granted} leases, but the cluster lists {count}")),
     }
 }
 
@@ -126,9 +126,9 @@ struct KeepAliveClient {
 impl KeepAliveClient {
     async fn open(mut client: LeaseClient<Connection>, leases: Rc<[i64]>) -> Result<KeepAliveClient, Status> {
         let (requests, sent) = mpsc::channel(1);
-        // A member may be silent on a stream until it has been asked.
+        // A member may send nothing on a stream until the first request.
         let first = LeaseKeepAliveRequest { id: leases.first().copied().unwrap_or(0) };
-        requests.send(first).await.expect("the other end is here");
+        requests.send(first).await.expect("receiver is alive");
         let mut answers = client.lease_keep_alive(ReceiverStream::new(sent)).await?.into_inner();
         answers.message().await?;
         Ok(KeepAliveClient { requests, answers, leases })
@@ -138,11 +138,11 @@ impl KeepAliveClient {
 impl LoadClient for KeepAliveClient {
     async fn ask(&mut self, number: u64) -> Result<(), Status> {
         let id = self.leases[usize::try_from(number).unwrap_or(0) % self.leases.len()];
-        let ended = || Status::unavailable("the member ended the stream");
+        let ended = || Status::unavailable("the member closed the stream");
         self.requests.send(LeaseKeepAliveRequest { id }).await.map_err(|_| ended())?;
         match self.answers.message().await?.ok_or_else(ended)? {
             answer if answer.ttl > 0 && answer.id == id => Ok(()),
-            _ => Err(Status::not_found("the lease was not there")),
+            _ => Err(Status::not_found("lease not found")),
         }
     }
 }
@@ -154,7 +154,7 @@ struct Revoker {
 
 impl LoadClient for Revoker {
     async fn ask(&mut self, number: u64) -> Result<(), Status> {
-        let id = self.leases[usize::try_from(number).expect("it is below their number")];
+        let id = self.leases[usize::try_from(number).expect("lease index fits in usize")];
         self.client.lease_revoke(LeaseRevokeRequest { id }).await.map(drop)
     }
 }

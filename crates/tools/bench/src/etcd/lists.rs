@@ -1,4 +1,4 @@
-//! Measures puts, alone and while other clients repeatedly list a large range.
+//! Measures puts with and without other clients repeatedly listing a large range.
 
 use super::fill::fill;
 use super::requests::{connect, told_clients};
@@ -15,12 +15,12 @@ use etcd_wire::pb::etcdserverpb::RangeRequest;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// What is listed has values of so many bytes, and is written so many to a transaction.
+/// Size of each listed value.
 const LISTED_BYTES: usize = 1_000;
 const BATCH: u16 = 100;
-/// So many other keys are written meanwhile.
+/// Number of distinct keys written, outside the listed range.
 const WRITTEN_KEYS: u64 = 10_000;
-/// Beside the lists the puts are repeated for at least so long. Otherwise a quick server is done with them before its first list arrives.
+/// Minimum duration of the concurrent phase. Otherwise a fast server could finish the puts before the first list arrives.
 const BESIDE_MIN: Duration = Duration::from_secs(8);
 
 pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
@@ -41,7 +41,7 @@ pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
         return Ok(format!("{object}\n"));
     }
     let mut text = format!(
-        "{} puts by {}\n\nalone\n{}\nbeside {} clients that list {} MB again and again\n{}",
+        "{} puts by {}\n\nbaseline\n{}\nwith {} clients repeatedly listing {} MB\n{}",
         options.total,
         told_clients(&options.clients),
         without.text("put", "puts"),
@@ -49,11 +49,11 @@ pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
         options.megabytes,
         beside.text("put", "puts")
     );
-    line(&mut text, "listed, MB a second", format!("{megabytes_per_second:.0}"));
+    line(&mut text, "list throughput, MB/s", format!("{megabytes_per_second:.0}"));
     Ok(text)
 }
 
-/// Without and with, and how many bytes were listed.
+/// Returns the baseline result, the result with concurrent lists, and the number of bytes listed.
 async fn with(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadResult, u64), String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;

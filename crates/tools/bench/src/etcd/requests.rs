@@ -13,9 +13,9 @@ use etcd_client::Endpoint;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use serde_json::{Value, json};
 
-/// The maximum number of connections that clients share, unless the user gives a number.
+/// Default limit on the number of connections.
 const CONNECTIONS_MAX: u32 = 100;
-/// How many keys a transaction has with which the keys are made that are read; etcd takes 128.
+/// Keys per transaction when populating the keyspace for reads. etcd's limit is 128.
 const BATCH: u16 = 100;
 
 fn name(kind: Kind) -> &'static str {
@@ -55,7 +55,7 @@ async fn with(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Resul
     Ok(measured)
 }
 
-/// One connection a client, or as many as were asked for; each has answered before it is measured.
+/// Opens `connections` connections, by default one per client, and warms each up with a request.
 pub(super) async fn connect(members: &[Endpoint], clients: u32, connections: Option<u32>) -> Result<Vec<Connection>, String> {
     let count = connections.unwrap_or(clients.min(CONNECTIONS_MAX)).min(clients);
     let connections = connect_all(members, count as usize).await?;
@@ -69,7 +69,7 @@ pub(super) async fn connect(members: &[Endpoint], clients: u32, connections: Opt
 fn told(kind: Kind, options: &KeyWorkloadArgs, measured: &LoadResult) -> String {
     let clients = &options.clients;
     format!(
-        "{} x {}: {}, {} bytes a value\n\n{}",
+        "{} x {}: {}, {}-byte values\n\n{}",
         measured.requests(),
         name(kind),
         told_clients(clients),
@@ -78,7 +78,7 @@ fn told(kind: Kind, options: &KeyWorkloadArgs, measured: &LoadResult) -> String 
     )
 }
 
-/// "100 clients over 10 connections"
+/// Formats a summary such as "100 clients over 10 connections".
 pub(super) fn told_clients(clients: &ClientArgs) -> String {
     let connections = clients.connections.unwrap_or(clients.clients.min(CONNECTIONS_MAX)).min(clients.clients);
     let plural = |count: u32, what: &str| if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") };

@@ -1,4 +1,4 @@
-//! The members that are measured: started for it, or running already.
+//! The cluster under test, either started locally or already running.
 
 use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
 use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
@@ -8,16 +8,16 @@ use etcd_client::Endpoint;
 
 /// The members under test.
 pub(super) struct Servers {
-    /// Where clients reach them.
+    /// The client endpoints.
     pub(super) members: Vec<Endpoint>,
-    /// The processes of those that run on this machine.
+    /// The names and pids of the members that run on this machine.
     pub(super) processes: Vec<(String, u32)>,
-    /// Those that were started here.
+    /// Set if the benchmark started the cluster.
     pub(super) cluster: Option<LocalEtcdCluster>,
 }
 
 impl Servers {
-    /// Those that the options name; else `count` are started with these flags, if the options do not say how many.
+    /// Uses `--endpoints` if given. Otherwise starts a local cluster with `flags` and, by default, `count` members.
     pub(super) async fn find(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
         let (members, cluster): (Vec<Endpoint>, _) = if options.endpoints.is_empty() {
             let program = match options.peer {
@@ -36,7 +36,7 @@ impl Servers {
         Ok(Servers { processes: processes(&urls), members, cluster })
     }
 
-    /// Ends those that were started here.
+    /// Stops the cluster if the benchmark started it.
     pub(super) async fn end(self) {
         if let Some(cluster) = self.cluster {
             cluster.end().await;
@@ -44,7 +44,7 @@ impl Servers {
     }
 }
 
-/// Whose they are, for people and programs.
+/// The name of the server implementation, for reports.
 pub(super) fn whose(options: &Options) -> &'static str {
     match options.peer {
         _ if !options.endpoints.is_empty() => "unknown",
@@ -53,7 +53,7 @@ pub(super) fn whose(options: &Options) -> &'static str {
     }
 }
 
-/// So many connections, spread over the members.
+/// Opens `count` connections, spread across the members.
 pub(super) async fn connect_all(members: &[Endpoint], count: usize) -> Result<Vec<Connection>, String> {
     let mut connections = Vec::new();
     for member in members.iter().cycle().take(count) {

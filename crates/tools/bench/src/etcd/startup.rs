@@ -1,4 +1,4 @@
-//! How long a member with many keys takes from its start until it serves them.
+//! Measures how long a member with a large keyspace takes to start serving.
 
 use super::fill::{keyspace_bytes, started, write};
 use super::servers::{Servers, whose};
@@ -13,20 +13,20 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// How often a member that starts is asked.
+/// Interval between readiness probes.
 const ASKED_EVERY: Duration = Duration::from_millis(5);
-/// When it is given up.
+/// Timeout for the member to start serving.
 const SERVES_WITHIN: Duration = Duration::from_secs(600);
 
 /// The measurements of one start.
 struct StartupResult {
-    /// How it had ended.
+    /// How the previous process ended.
     after: &'static str,
-    /// From the start of the process until it reads the last key from what it has.
+    /// Time from spawn to the first serializable read of the last key.
     reads: Duration,
-    /// Until it reads it as of now.
+    /// Time from spawn to the first linearizable read of the last key.
     serves: Duration,
-    /// What it then held, in bytes.
+    /// Memory usage after startup, in bytes.
     memory: u64,
 }
 
@@ -42,7 +42,7 @@ async fn with(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupRe
     write(options, servers).await?;
     let last = key(options.keys - 1, options.key_size);
     let member = servers.members[0].clone();
-    let cluster = servers.cluster.as_mut().expect("it was started here");
+    let cluster = servers.cluster.as_mut().expect("cluster is local");
     let mut starts = Vec::new();
     for (after, signal) in [("killed", Signal::KILL), ("stopped", Signal::TERM)] {
         cluster.signal(0, signal);
@@ -57,7 +57,7 @@ async fn with(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupRe
     Ok(starts)
 }
 
-/// How long after `begin` the key can be read.
+/// Polls until the key is readable and returns the time since `spawned_at`.
 async fn until(member: &Endpoint, last: &bytes::Bytes, serializable: bool, begin: Instant) -> Result<Duration, String> {
     while begin.elapsed() < SERVES_WITHIN {
         let read = RangeRequest { key: last.clone(), serializable, ..Default::default() };
@@ -69,16 +69,16 @@ async fn until(member: &Endpoint, last: &bytes::Bytes, serializable: bool, begin
         }
         tokio::time::sleep(ASKED_EVERY).await;
     }
-    Err(format!("{member} does not serve within {} s", SERVES_WITHIN.as_secs()))
+    Err(format!("{member} did not start serving within {} s", SERVES_WITHIN.as_secs()))
 }
 
 fn told(options: &FillArgs, starts: &[StartupResult]) -> String {
     let mut text = format!("a member with {} keys, {:.0} MB\n\n", options.keys, keyspace_bytes(options) as f64 / 1e6);
     for start in starts {
         let StartupResult { after, reads, serves, memory } = start;
-        line(&mut text, &format!("{after}: reads what it has after, s"), format!("{:.2}", reads.as_secs_f64()));
-        line(&mut text, &format!("{after}: serves after, s"), format!("{:.2}", serves.as_secs_f64()));
-        line(&mut text, &format!("{after}: memory then, MB"), format!("{:.1}", *memory as f64 / 1e6));
+        line(&mut text, &format!("{after}: first serializable read, s"), format!("{:.2}", reads.as_secs_f64()));
+        line(&mut text, &format!("{after}: first linearizable read, s"), format!("{:.2}", serves.as_secs_f64()));
+        line(&mut text, &format!("{after}: memory after startup, MB"), format!("{:.1}", *memory as f64 / 1e6));
     }
     text
 }

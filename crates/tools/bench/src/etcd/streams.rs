@@ -1,4 +1,4 @@
-//! Streams of watchers.
+//! Client-side watch streams.
 
 use crate::load::etcd::Connection;
 use bytes::Bytes;
@@ -10,24 +10,24 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
-/// How long a member may take to make a stream's watchers.
+/// Timeout for creating all watchers of a stream.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A watch stream. Its watchers end with it.
+/// A watch stream. Dropping it cancels its watchers.
 pub(super) struct ClientWatchStream {
     pub(super) responses: Streaming<WatchResponse>,
-    /// The request's side, which has to stay open.
+    /// Keeps the request side open.
     _requests: mpsc::Sender<WatchRequest>,
 }
 
 impl ClientWatchStream {
-    /// With a watcher of each of these ranges (a range without an end is one key), all of them made.
+    /// Opens a stream and waits until a watcher exists for each range. An empty range end selects a single key.
     pub(super) async fn open(connection: &Connection, ranges: Vec<(Bytes, Bytes)>) -> Result<ClientWatchStream, String> {
         let watcher = |(key, range_end)| WatchCreateRequest { key, range_end, ..Default::default() };
         ClientWatchStream::of(connection, ranges.into_iter().map(watcher).collect()).await
     }
 
-    /// With these watchers, all of them made.
+    /// Opens a stream and waits until all `watchers` are created.
     pub(super) async fn of(connection: &Connection, watchers: Vec<WatchCreateRequest>) -> Result<ClientWatchStream, String> {
         let count = watchers.len();
         let (requests, sent) = mpsc::channel(64);
@@ -47,22 +47,21 @@ impl ClientWatchStream {
             let mut created = 0;
             while created < count {
                 match responses.message().await.map_err(told)? {
-                    Some(response) if response.canceled => return Err(format!("no watcher: {}", response.cancel_reason)),
+                    Some(response) if response.canceled => return Err(format!("failed to create a watcher: {}", response.cancel_reason)),
                     Some(response) => created += usize::from(response.created),
-                    None => return Err("the member ended the stream".to_owned()),
+                    None => return Err("the member closed the stream".to_owned()),
                 }
             }
             Ok(responses)
         };
         let made = tokio::time::timeout(PATIENCE, made).await;
-        let responses = made.map_err(|_| format!("{count} watchers were not made within {} s", PATIENCE.as_secs()))?;
+        let responses = made.map_err(|_| format!("failed to create {count} watchers within {} s", PATIENCE.as_secs()))?;
         Ok(ClientWatchStream {
             responses: responses.map_err(|why| format!("{}: {why}", connection.address()))?,
             _requests: requests,
         })
     }
 
-    /// The next response.
     pub(super) async fn next(&mut self) -> Result<Option<WatchResponse>, tonic::Status> {
         self.responses.message().await
     }
@@ -72,7 +71,7 @@ fn told(status: tonic::Status) -> String {
     status.message().to_owned()
 }
 
-/// Deals `count` things to `streams` in turn: how many each gets.
+/// Assigns the indexes `0..count` to `streams` round-robin.
 pub(super) fn dealt(count: u32, streams: u32) -> Vec<Vec<u32>> {
     (0..streams.min(count)).map(|stream| (stream..count).step_by(streams as usize).collect()).collect()
 }

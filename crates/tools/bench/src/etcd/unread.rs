@@ -1,6 +1,6 @@
-//! Puts beside a watcher that never reads, and without it.
+//! Measures puts with and without a stalled watcher, which never reads its stream.
 //!
-//! Both in turn, several times, so that whatever else happens on the machine happens to both.
+//! The two variants alternate for several rounds so that background noise affects both.
 
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, whose};
@@ -17,7 +17,7 @@ use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use serde_json::{Value, json};
 use tonic::Status;
 
-/// How often each is measured.
+/// Number of rounds per variant.
 const ROUNDS: u64 = 4;
 
 pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
@@ -38,18 +38,18 @@ pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
         format!("{object}\n")
     } else {
         let mut text = format!(
-            "{} puts by {}\n\nwithout watchers\n{}\nbeside watchers of everything that never read, one at each member\n{}\n",
+            "{} puts by {}\n\nwithout watchers\n{}\nwith one stalled watcher of all keys per member\n{}\n",
             options.total,
             told_clients(&options.clients),
             without.text("put", "puts"),
             beside.text("put", "puts")
         );
-        line(&mut text, "p99 beside : p99 without", format!("{ratio:.2}"));
+        line(&mut text, "p99 ratio, with / without", format!("{ratio:.2}"));
         text
     })
 }
 
-/// Without and with.
+/// Returns the results without and with stalled watchers.
 async fn with(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2], String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
@@ -87,14 +87,13 @@ async fn with(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2],
     Ok([together(without), together(beside)])
 }
 
-/// Several rounds as one.
 fn together(rounds: Vec<LoadResult>) -> LoadResult {
     let mut rounds = rounds.into_iter();
-    let first = rounds.next().expect("there are rounds");
+    let first = rounds.next().expect("at least one round");
     rounds.fold(first, LoadResult::and)
 }
 
-/// Writes the keys with these numbers in turn, from the `first` of them on.
+/// Cycles through `keys`, starting at offset `first`.
 pub(super) struct Writer {
     pub(super) client: KvClient<Connection>,
     pub(super) first: u64,

@@ -20,9 +20,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tonic::Status;
 
-/// How long nothing has to come before what is missing is said to be lost.
+/// Time without any event after which the outstanding events count as lost.
 const SILENCE: Duration = Duration::from_secs(10);
-/// How many connections the streams share at most.
+/// Maximum number of connections shared by the streams.
 const CONNECTIONS_MAX: usize = 100;
 
 pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
@@ -58,7 +58,7 @@ async fn with(options: &WatchArgs, servers: &Servers) -> Result<String, String> 
     let expected = expected(options);
     while seen.received() < expected {
         let before = seen.received();
-        // Whatever comes in between is seen by the next look.
+        // On timeout, the check below detects any progress.
         let _ = tokio::time::timeout(SILENCE, seen.wait(expected)).await;
         if seen.received() == before {
             break;
@@ -70,7 +70,7 @@ async fn with(options: &WatchArgs, servers: &Servers) -> Result<String, String> 
     if !clients.keep && servers.cluster.is_none() {
         clean(&connections[0]).await;
     }
-    // A put that failed may have been done or not.
+    // A failed put may or may not have been applied.
     let missing = if puts.counts.failed == 0 { expected.saturating_sub(events.requests()) } else { 0 };
     Ok(if options.servers.json { told_json(options, &puts, &events, missing) } else { told(options, &puts, &events, missing) })
 }
@@ -100,7 +100,7 @@ impl WatchLatencyStats {
     }
 }
 
-/// Reads until it is aborted; each value says when it was sent.
+/// Records event latencies until aborted. Each value starts with its send time.
 async fn read(mut stream: ClientWatchStream, begin: Instant, seen: Rc<WatchLatencyStats>) {
     while let Ok(Some(response)) = stream.responses.message().await {
         let now = begin.elapsed();
@@ -134,7 +134,7 @@ impl LoadClient for Writer {
 
 fn told(options: &WatchArgs, puts: &LoadResult, events: &LoadResult, missing: u64) -> String {
     let mut text = format!(
-        "{} watchers on {} streams, {} keys; {} puts by {}\n\nputs\n{}\nevents, from the put's sending to the watcher\n{}",
+        "{} watchers on {} streams, {} keys; {} puts by {}\n\nputs\n{}\nevents (latency from put to delivery)\n{}",
         options.watchers,
         options.streams.min(options.watchers),
         options.keys,
@@ -144,7 +144,7 @@ fn told(options: &WatchArgs, puts: &LoadResult, events: &LoadResult, missing: u6
         events.text("event", "events")
     );
     if missing > 0 {
-        text += &format!("\n{missing} events never came\n");
+        text += &format!("\n{missing} events were not delivered\n");
     }
     text
 }

@@ -1,4 +1,4 @@
-//! Loads for etcd.
+//! etcd load generators.
 
 mod bodies;
 mod connection;

@@ -1,4 +1,4 @@
-//! A load for ZooKeeper: one client with a given number of requests in flight.
+//! ZooKeeper workload of one client, with a fixed number of requests in flight.
 
 use crate::load::{PROGRESS_EVERY, ProgressCallback, RequestStats};
 use bytes::{Bytes, BytesMut};
@@ -11,38 +11,35 @@ use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
 use zookeeper_wire::client::{self, RequestWithHeader};
 use zookeeper_wire::opcode;
 
-/// More than any reply has beside a node's data.
+/// Upper bound on the size of a reply, excluding node data.
 const OTHER_BYTES: usize = 4 << 10;
 
 /// The kind of request that a client sends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
-    /// To read its node.
+    /// Read the client's node.
     Get,
-    /// To write its node.
+    /// Write the client's node.
     Set,
-    /// To create nodes beside its node.
+    /// Create siblings of the client's node.
     Create,
-    /// Three writes in ten requests.
+    /// 30% writes, 70% reads.
     Mixed,
 }
 
-/// The requests of one client.
 pub(crate) struct ClientWorkload {
-    /// Which.
     pub(crate) kind: Kind,
-    /// The client's node.
+    /// Path of the client's node.
     pub(crate) node: String,
-    /// So many in all.
+    /// Total number of requests.
     pub(crate) count: u64,
-    /// So many at a time.
+    /// Maximum number of requests in flight.
     pub(crate) window: usize,
-    /// What is written.
     pub(crate) value: Bytes,
 }
 
 impl ClientWorkload {
-    /// Makes them in a session that has begun on `stream`. `received` is what was read from there and not used.
+    /// Runs the workload in the session established on `stream`. `received` holds bytes that were read but not yet consumed.
     pub(crate) async fn run(
         self,
         (stream, received): (&mut Stream, &mut BytesMut),
@@ -71,8 +68,8 @@ impl ClientWorkload {
             let now = Instant::now();
             let mut counts = counts.borrow_mut();
             while let Some(frame) = client::frame(received, self.value.len() + OTHER_BYTES).map_err(|what| what.to_string())? {
-                // Replies come in the order of their requests.
-                counts.took(now - under_way.pop_front().ok_or("a reply to nothing")?);
+                // Replies arrive in request order.
+                counts.took(now - under_way.pop_front().ok_or("received a reply with no request pending")?);
                 // xid, zxid, err
                 if let Some(code) = frame.get(12..16).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes)
                     && code != 0
@@ -89,7 +86,7 @@ impl ClientWorkload {
     }
 
     fn encode(&self, number: u64, out: &mut BytesMut) {
-        let xid = i32::try_from(number % (1 << 30)).expect("it is below 2^30") + 1000;
+        let xid = i32::try_from(number % (1 << 30)).expect("value is below 2^30") + 1000;
         let set = || {
             RequestWithHeader::write(
                 xid,
@@ -108,7 +105,7 @@ impl ClientWorkload {
     }
 }
 
-/// Creates a node that everybody may change.
+/// Builds a create operation with an open ACL.
 pub(crate) fn create(path: String, value: &Bytes) -> WriteOp {
     let anyone = Id { scheme: "world".to_owned(), id: "anyone".to_owned() };
     WriteOp::Create {

@@ -12,17 +12,17 @@ use std::time::Duration;
 use znodes::{QueryOp, WriteOp};
 use zookeeper_client::{ClientError, Connection, ZkTlsArgs};
 
-/// Long enough for a server that is kept busy.
+/// Long enough for a heavily loaded server.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
-/// So many nodes are cleaned up in one `multi`.
+/// Maximum number of nodes deleted per `multi` during cleanup.
 const DELETES_AT_ONCE: usize = 100;
 
-/// The nodes of this run lie below this one.
+/// Parent of all nodes created by this run.
 pub(super) fn root() -> String {
     format!("/quorate-bench-{}", std::process::id())
 }
 
-/// The clients, one after the other on the servers.
+/// Connects `count` clients, round-robin across `servers`.
 pub(super) async fn connect(servers: &[String], encryption: &ZkTlsArgs, count: u32) -> Result<Vec<Connection>, String> {
     let mut clients = Vec::new();
     for index in 0..count as usize {
@@ -33,7 +33,7 @@ pub(super) async fn connect(servers: &[String], encryption: &ZkTlsArgs, count: u
     Ok(clients)
 }
 
-/// Makes the node that each client reads or sets.
+/// Creates the node that each client reads or writes.
 pub(super) async fn prepare(clients: &mut [Connection], value: &Bytes) -> Result<(), String> {
     let Some(first) = clients.first_mut() else { return Ok(()) };
     first.write(create(root(), &Bytes::new())).await.map_err(|trouble| told(&trouble))?;
@@ -43,7 +43,7 @@ pub(super) async fn prepare(clients: &mut [Connection], value: &Bytes) -> Result
     Ok(())
 }
 
-/// Runs the load with all clients at once.
+/// Runs the workload on all clients concurrently.
 pub(super) async fn run(
     clients: Vec<Connection>,
     options: &ZooKeeperBenchArgs,
@@ -71,17 +71,17 @@ pub(super) async fn run(
     tasks
         .run_until(async {
             for task in running {
-                clients.push(task.await.expect("a client does not panic")?);
+                clients.push(task.await.expect("client task panicked")?);
             }
             Ok::<(), String>(())
         })
         .await?;
     drop(tasks);
-    let counts = Rc::into_inner(counts).expect("all clients have ended").into_inner();
+    let counts = Rc::into_inner(counts).expect("all clients have finished").into_inner();
     Ok((clients, counts))
 }
 
-/// Deletes what the run has made: children first.
+/// Deletes the nodes created by this run, children first.
 pub(super) async fn clean(client: &mut Connection) -> Result<(), ClientError> {
     let listed = client.read(QueryOp::GetChildren { path: root() }, false).await?;
     if let zookeeper_wire::client::ReplyBody::Answer(znodes::OpResponse::Children { children, .. }) = listed {
@@ -100,7 +100,7 @@ fn node(client: usize) -> String {
 
 fn told(trouble: &ClientError) -> String {
     match trouble {
-        ClientError::Refused(code) => format!("a server answered with error {code}"),
+        ClientError::Refused(code) => format!("server returned error {code}"),
         ClientError::Connection(why) => why.clone(),
     }
 }

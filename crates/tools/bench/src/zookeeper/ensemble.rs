@@ -1,4 +1,4 @@
-//! ZooKeeper servers on free ports of loopback, in a folder of their own, that end with this process.
+//! A local ZooKeeper ensemble on free loopback ports, in a temporary directory. The servers exit when this process does.
 
 use super::super::member::{Member, peer};
 use crate::args::ZooKeeperServerKind;
@@ -10,21 +10,21 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use zookeeper_client::{ZkTlsArgs, srvr};
 
-/// How long an ensemble may take to serve: a JVM on a busy machine starts slowly.
+/// Timeout for the ensemble to start serving. A JVM starts slowly on a busy machine.
 const SERVES_WITHIN: Duration = Duration::from_secs(60);
-/// How long a server may take to say how it is.
+/// Timeout for a `srvr` request.
 const PATIENCE: Duration = Duration::from_millis(500);
 
 /// The running servers of a benchmark ensemble.
 pub(crate) struct Ensemble {
     members: Vec<Member>,
-    /// With TLS: the addresses at which it is spoken, and how.
+    /// Secure client addresses and TLS settings, if TLS is enabled.
     secure: Option<(Vec<String>, ZkTlsArgs)>,
     folder: PathBuf,
 }
 
 impl Ensemble {
-    /// Starts `count` servers, with a tick of so many milliseconds, and waits until all of them serve.
+    /// Starts `count` servers and waits until all are serving. `tick_time` is in milliseconds.
     pub(crate) async fn start(
         whose: ZooKeeperServerKind,
         binary: Option<&Path>,
@@ -37,11 +37,11 @@ impl Ensemble {
         let root = dir.map_or_else(std::env::temp_dir, Path::to_owned);
         let folder = root.join(format!("quorate-bench-{}", std::process::id()));
         let count = usize::from(count);
-        let ports = free_ports(4 * count).map_err(|error| format!("there are not enough free ports: {error}"))?;
+        let ports = free_ports(4 * count).map_err(|error| format!("cannot allocate free ports: {error}"))?;
         let servers: String =
             (0..count).map(|i| format!("server.{}=127.0.0.1:{}:{}\n", i + 1, ports[3 * i + 1], ports[3 * i + 2])).collect();
         let (program, first) = program(whose, binary)?;
-        let unwritten = |error| format!("cannot write into {}: {error}", folder.display());
+        let unwritten = |error| format!("cannot write to {}: {error}", folder.display());
         let (certificates, secure_ports) = (CertificateFolder::of(&folder), &ports[3 * count..]);
         let secured =
             if tls { Some(certificates.prepare().and_then(|()| certificates.zoo_cfg().map_err(unwritten))?) } else { None };
@@ -77,32 +77,30 @@ impl Ensemble {
         Ok(ensemble)
     }
 
-    /// The servers' addresses for clients.
+    /// Plaintext client addresses.
     pub(crate) fn servers(&self) -> Vec<String> {
         self.members.iter().map(|member| member.client.clone()).collect()
     }
 
-    /// The addresses at which the servers are measured, and whether TLS is spoken there.
+    /// The addresses to benchmark, and their TLS settings.
     pub(crate) fn measured(&self) -> (Vec<String>, ZkTlsArgs) {
         self.secure.clone().unwrap_or_else(|| (self.servers(), ZkTlsArgs::default()))
     }
 
-    /// Starts a server's process.
     pub(crate) fn spawn(&mut self, index: usize) -> Result<(), String> {
         self.members[index].spawn()
     }
 
-    /// Sends a server's process a signal.
     pub(crate) fn signal(&self, index: usize, signal: Signal) {
         self.members[index].signal(signal);
     }
 
-    /// Waits until a process that was killed is gone.
+    /// Waits for a killed server to exit.
     pub(crate) async fn reap(&mut self, index: usize) {
         self.members[index].reap().await;
     }
 
-    /// Waits until every server serves; returns the index of the one that leads.
+    /// Waits until all servers are serving and returns the leader's index.
     pub(crate) async fn healthy(&self) -> Result<usize, String> {
         let deadline = Instant::now() + SERVES_WITHIN;
         loop {
@@ -117,7 +115,7 @@ impl Ensemble {
             }
             if Instant::now() > deadline {
                 return Err(format!(
-                    "the servers do not all serve within {} s; their logs are in {}",
+                    "timed out after {} s waiting for all servers to become ready; see the logs in {}",
                     SERVES_WITHIN.as_secs(),
                     self.folder.display()
                 ));
@@ -126,7 +124,7 @@ impl Ensemble {
         }
     }
 
-    /// Ends the servers and deletes what they wrote.
+    /// Kills the servers and deletes their directory.
     pub(crate) async fn end(mut self) {
         for member in &mut self.members {
             member.signal(Signal::KILL);
@@ -136,7 +134,7 @@ impl Ensemble {
     }
 }
 
-/// The program, and the words that come before the configuration file.
+/// Returns the executable and the arguments that precede the configuration file.
 fn program(whose: ZooKeeperServerKind, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>), String> {
     let version = match whose {
         ZooKeeperServerKind::Quorate => {
@@ -144,11 +142,11 @@ fn program(whose: ZooKeeperServerKind, binary: Option<&Path>) -> Result<(PathBuf
         }
         ZooKeeperServerKind::Java => "zookeeper-3.9.3",
     };
-    let missing = || format!("no Java ZooKeeper was found ({version}); fetch one with `cargo xtask peers`");
+    let missing = || format!("Java ZooKeeper not found ({version}); fetch it with `cargo xtask peers`");
     let (java, folder) = (peer("java/bin/java").ok_or_else(missing)?, peer(version).ok_or_else(missing)?);
     let jars = fs::read_to_string(folder.join("classpath")).map_err(|_| missing())?;
     let jars: Vec<String> = jars.lines().map(|jar| folder.join(jar).display().to_string()).collect();
-    // The heap that Debian's own scripts give it.
+    // Same heap size as in Debian's scripts.
     let words = ["-Xmx1000m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"];
     let mut arguments: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
     arguments.push(jars.join(":"));

@@ -1,4 +1,4 @@
-//! Benchmark results, formatted for people and for programs.
+//! Formats benchmark results as text or JSON.
 
 use crate::args::{ZooKeeperBenchArgs, ZooKeeperWorkload};
 use crate::measured::LoadResult;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 pub(super) fn text(measured: &LoadResult, options: &ZooKeeperBenchArgs) -> String {
     format!(
-        "{} x {}: {} connections with {} requests under way each, {} bytes a node\n\n{}",
+        "{} x {}: {} connections with {} requests in flight each, {} bytes per node\n\n{}",
         measured.requests(),
         name(options.load),
         options.connections,
@@ -29,7 +29,7 @@ pub(super) fn json(measured: &LoadResult, options: &ZooKeeperBenchArgs) -> Strin
     format!("{}\n", Value::Object(object))
 }
 
-/// As on the command line.
+/// The workload's name on the command line.
 pub(super) fn name(load: ZooKeeperWorkload) -> &'static str {
     match load {
         ZooKeeperWorkload::Get => "get",

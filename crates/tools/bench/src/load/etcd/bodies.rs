@@ -1,4 +1,4 @@
-//! The bodies of a call: sends the request's over an HTTP/2 stream, and reads the answer's from there.
+//! Sends gRPC request bodies and reads response bodies over HTTP/2 streams.
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -9,10 +9,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tonic::body::Body;
 
-/// Queues all of a request's body that is ready. So a unary call leaves in one write with its headers, as from Go's client. A task sends
-/// the rest of a stream.
+/// Queues the ready part of a request body, so that a unary call goes out in one write with its headers, as with the Go client. A
+/// spawned task sends the rest of a streaming body.
 pub(super) fn send(mut body: Body, mut stream: SendStream<Bytes>) -> Result<(), h2::Error> {
-    // The last piece is held back until it is known whether it ends the stream.
+    // Hold back the latest chunk until it is known whether it ends the stream.
     let mut last = None;
     loop {
         match body.frame().now_or_never() {
@@ -25,7 +25,7 @@ pub(super) fn send(mut body: Body, mut stream: SendStream<Bytes>) -> Result<(), 
             Some(None) => return stream.send_data(last.unwrap_or_default(), true),
             None => {
                 last.map_or(Ok(()), |piece| stream.send_data(piece, false))?;
-                // If this fails, the answer does, too.
+                // A send error also fails the response, so the result can be ignored.
                 tokio::spawn(send_rest(body, stream));
                 return Ok(());
             }
@@ -44,7 +44,7 @@ async fn send_rest(mut body: Body, mut stream: SendStream<Bytes>) -> Result<(), 
     stream.send_data(Bytes::new(), true)
 }
 
-/// The body of an answer. The server may send more only as this is read.
+/// A response body that releases flow control capacity only as it is read.
 pub(crate) struct AnswerBody(pub(super) RecvStream);
 
 impl http_body::Body for AnswerBody {

@@ -1,7 +1,7 @@
 //! An HTTP/2 connection that carries many concurrent requests.
 //!
-//! tonic's own channel passes each request through a queue to a task of its own; the generator shall cost as little as it can, since
-//! it shares the processors with the servers that it measures. So requests go straight to the `h2` crate.
+//! tonic's channel queues each request for a separate task. The load generator shares CPUs with the servers under test, so it
+//! avoids that overhead by using `h2` directly.
 
 use super::bodies::{self, AnswerBody};
 use bytes::Bytes;
@@ -14,11 +14,10 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Response, Uri};
 
-/// What HTTP/2 gives a stream if nobody says anything, and what Go's client leaves it at.
+/// Stream flow-control window: the HTTP/2 default, which the Go client also uses.
 const WINDOW: u32 = 65_535;
-/// A connection's window: it takes 80 unread streams to fill it.
+/// Connection flow-control window, large enough for 80 unread streams.
 const CONNECTION_WINDOW: u32 = 5 << 20;
-/// How long a member may take to accept a connection.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A connection to one member.
@@ -29,16 +28,15 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// To a member.
     pub(crate) async fn open(url: &str, tls: Option<&Connector>) -> Result<Connection, String> {
         Connection::connect(url, tls, None).await
     }
 
-    /// `window`: of the connection and of each stream, if it is not the usual one.
+    /// `window` overrides both the connection window and the stream window.
     pub(super) async fn connect(url: &str, tls: Option<&Connector>, window: Option<u32>) -> Result<Connection, String> {
         let failed = |why: String| format!("{url}: {why}");
-        let origin: Uri = url.parse().map_err(|_| failed("is no address; expected http://host:port".to_owned()))?;
-        let authority = origin.authority().ok_or_else(|| failed("names no host".to_owned()))?.clone();
+        let origin: Uri = url.parse().map_err(|_| failed("invalid URL: expected http://host:port".to_owned()))?;
+        let authority = origin.authority().ok_or_else(|| failed("URL has no host".to_owned()))?.clone();
         let opened = async {
             let stream = TcpStream::connect(authority.as_str()).await.map_err(|error| failed(error.to_string()))?;
             stream.set_nodelay(true).map_err(|error| failed(error.to_string()))?;
@@ -50,23 +48,23 @@ impl Connection {
             builder
                 .initial_window_size(window.unwrap_or(WINDOW))
                 .initial_connection_window_size(window.unwrap_or(CONNECTION_WINDOW));
-            // One call at a time, until the member has said how many it takes.
+            // Allow only one stream until the member advertises its limit.
             builder.initial_max_send_streams(1);
             builder.handshake(stream).await.map_err(|error| failed(error.to_string()))
         };
         let opened = tokio::time::timeout(PATIENCE, opened).await;
-        let (sender, driver) = opened.map_err(|_| failed("it accepts no connection".to_owned()))??;
+        let (sender, driver) = opened.map_err(|_| failed("connection timed out".to_owned()))??;
         // The driver's result is ignored: when the connection ends, pending requests fail and their callers see the error.
         tokio::spawn(async move { drop(driver.await) });
         Ok(Connection { sender, origin })
     }
 
-    /// The member's address, for people.
+    /// The member's address, for display.
     pub(crate) fn address(&self) -> &str {
         self.origin.authority().map_or("", |authority| authority.as_str())
     }
 
-    /// The member's URL, which generated clients put before the names of their methods.
+    /// The base URL to which generated clients append method paths.
     pub(crate) fn origin(&self) -> Uri {
         self.origin.clone()
     }

@@ -8,16 +8,16 @@ use tonic::Status;
 
 /// One client that the load generator drives.
 pub(crate) trait LoadClient: 'static {
-    /// Makes the load's request number `number`, and waits for its answer.
+    /// Sends request `number` of the workload and waits for the response.
     fn ask(&mut self, number: u64) -> impl Future<Output = Result<(), Status>>;
 
-    /// When that request is to be made, if the load has a rate. If no client is free by then, the delay is part of its latency.
+    /// Scheduled send time of a request in a rate-limited workload. Time spent waiting for an idle client counts as latency.
     fn due(&self, _number: u64) -> Option<Instant> {
         None
     }
 }
 
-/// Makes `total` requests, each by whichever client is free.
+/// Sends `total` requests, each from the next idle client.
 pub(crate) async fn drive<A: LoadClient>(
     clients: Vec<A>,
     total: u64,
@@ -30,11 +30,11 @@ pub(crate) async fn drive<A: LoadClient>(
         running.push(tokio::task::spawn_local(go_on(client, Rc::clone(&next), total, Rc::clone(&counts), progress.clone())));
     }
     for task in running {
-        task.await.expect("a client does not panic");
+        task.await.expect("client task panicked");
     }
-    let counts = Rc::into_inner(counts).expect("all clients have ended").into_inner();
+    let counts = Rc::into_inner(counts).expect("all clients have finished").into_inner();
     match &counts.failure {
-        Some(why) if counts.latency.is_empty() => Err(format!("not one request succeeded; the first was told: {why}")),
+        Some(why) if counts.latency.is_empty() => Err(format!("all requests failed; first error: {why}")),
         _ => Ok(counts),
     }
 }

@@ -5,18 +5,17 @@ use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op};
 
-/// How they begin.
 pub(crate) const PREFIX: &str = "quorate-bench/";
-/// The first key that does not begin so.
+/// Exclusive end of the prefix range.
 pub(crate) const RANGE_END: &str = "quorate-bench0";
 
-/// The key with this number, so many bytes long.
+/// Formats key `number`, zero-padded to `size` bytes.
 pub(crate) fn key(number: u64, size: u16) -> Bytes {
     let width = usize::from(size) - PREFIX.len();
     format!("{PREFIX}{number:0width$}").into()
 }
 
-/// Puts of several keys in one transaction.
+/// Builds a transaction that puts several keys.
 pub(crate) fn batch(numbers: std::ops::Range<u64>, size: u16, value: &Bytes) -> TxnRequest {
     let put = |number| {
         let put = PutRequest { key: key(number, size), value: value.clone(), ..Default::default() };
@@ -25,16 +24,15 @@ pub(crate) fn batch(numbers: std::ops::Range<u64>, size: u16, value: &Bytes) -> 
     TxnRequest { success: numbers.map(put).collect(), ..Default::default() }
 }
 
-/// A client of the keyspace.
 pub(crate) fn client(connection: &Connection) -> KvClient<Connection> {
     KvClient::with_origin(connection.clone(), connection.origin())
 }
 
-/// Deletes them all.
+/// Deletes all benchmark keys.
 pub(crate) async fn clean(connection: &Connection) {
     let all = DeleteRangeRequest { key: PREFIX.into(), range_end: RANGE_END.into(), prev_kv: false };
     if client(connection).delete_range(all).await.is_err() {
-        eprintln!("quorate bench: the keys that begin with {PREFIX} are left there");
+        eprintln!("quorate bench: failed to delete the keys with prefix {PREFIX}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Clients that list a range again and again, on a thread of their own, and throw the answers away unread.
+//! Clients that repeatedly list a range on a dedicated thread and discard the responses without decoding them.
 
 use super::Connection;
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::Request;
 
-/// As far as Go's client widens its windows.
+/// Maximum flow-control window of the Go client.
 const WINDOW: u32 = 16 << 20;
 
 /// A handle to the running list clients.
@@ -24,7 +24,7 @@ pub(crate) struct BackgroundListLoad {
 }
 
 impl BackgroundListLoad {
-    /// One client for each of these members.
+    /// Starts one client per member.
     pub(crate) fn start(members: Vec<(String, Option<Connector>)>, range: RangeRequest) -> BackgroundListLoad {
         let (stop, message) = (Arc::<AtomicBool>::default(), Bytes::from(outgoing(range).framed()));
         let stopped = stop.clone();
@@ -37,16 +37,16 @@ impl BackgroundListLoad {
         BackgroundListLoad { stop, thread }
     }
 
-    /// Ends them at once. Returns how many bytes they have received.
+    /// Stops the clients immediately and returns the number of bytes received.
     pub(crate) fn stop(self) -> Result<u64, String> {
         self.stop.store(true, Ordering::Relaxed);
-        self.thread.join().expect("a client does not panic")
+        self.thread.join().expect("client thread panicked")
     }
 }
 
 async fn list(url: &str, tls: Option<&Connector>, message: &Bytes, stopped: &AtomicBool) -> Result<u64, String> {
     let mut connection = Connection::connect(url, tls, Some(WINDOW)).await?;
-    let failed = |why: &dyn std::fmt::Display| format!("a list at {url} failed: {why}");
+    let failed = |why: &dyn std::fmt::Display| format!("list request to {url} failed: {why}");
     let mut bytes = 0;
     loop {
         let request = Request::post(format!("{url}/etcdserverpb.KV/Range")).header("content-type", "application/grpc");

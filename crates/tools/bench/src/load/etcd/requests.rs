@@ -12,34 +12,32 @@ use tonic::Status;
 /// The kind of request that clients send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
-    /// To write a key.
+    /// Write a key.
     Put,
-    /// To read a key that is there.
+    /// Linearizable read of an existing key.
     Range,
-    /// The same, without a quorum.
+    /// Serializable read of an existing key.
     SerializableRange,
-    /// To write a key of their own if it has not changed.
+    /// Compare-and-swap on a per-client key.
     Txn,
 }
 
-/// A load of requests of one kind.
+/// A workload with a single kind of request.
 pub(crate) struct RequestWorkload {
-    /// Which.
     pub(crate) kind: Kind,
-    /// So many clients, each with one request under way.
+    /// Number of clients, each with one request in flight.
     pub(crate) clients: u32,
-    /// So many requests in all.
+    /// Total number of requests.
     pub(crate) total: u64,
-    /// So many different keys …
+    /// Number of distinct keys.
     pub(crate) keys: u64,
-    /// … of so many bytes.
+    /// Key size in bytes.
     pub(crate) key_size: u16,
-    /// What is written.
     pub(crate) value: Bytes,
 }
 
 impl RequestWorkload {
-    /// Runs it, with the clients spread over these connections.
+    /// Runs the workload, distributing the clients over `connections`.
     pub(crate) async fn run(&self, connections: &[Connection], progress: ProgressCallback) -> Result<RequestStats, String> {
         let clients = (0..self.clients as usize).map(|index| RequestClient {
             kind: self.kind,
@@ -54,16 +52,15 @@ impl RequestWorkload {
     }
 }
 
-/// One client.
 struct RequestClient {
     kind: Kind,
     client: KvClient<Connection>,
     keys: u64,
     key_size: u16,
     value: Bytes,
-    /// The key that nobody else writes, for transactions.
+    /// Key for transactions. No other client writes it.
     own: Bytes,
-    /// The revision at which it was written last.
+    /// Last known mod revision of `txn_key`.
     written: i64,
 }
 
@@ -76,7 +73,7 @@ impl LoadClient for RequestClient {
                 self.client.put(put).await.map(drop)
             }
             Kind::Range | Kind::SerializableRange => {
-                // Any order will do that does not follow the keys': this is Knuth's multiplicative hash.
+                // Avoid sequential access by scrambling with Knuth's multiplicative hash.
                 let number = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
                 let range = RangeRequest {
                     key: key(number % self.keys, self.key_size),
@@ -84,7 +81,7 @@ impl LoadClient for RequestClient {
                     ..Default::default()
                 };
                 let answer = self.client.range(range).await?;
-                if answer.get_ref().kvs.len() == 1 { Ok(()) } else { Err(Status::not_found("the key was not found")) }
+                if answer.get_ref().kvs.len() == 1 { Ok(()) } else { Err(Status::not_found("key not found")) }
             }
             Kind::Txn => self.compare_and_set().await,
         }
@@ -92,7 +89,7 @@ impl LoadClient for RequestClient {
 }
 
 impl RequestClient {
-    /// As Kubernetes writes: only if nobody else has written since.
+    /// Writes the key only if its mod revision is unchanged, as Kubernetes does.
     async fn compare_and_set(&mut self) -> Result<(), Status> {
         let compare = Compare {
             result: CompareResult::Equal.into(),
@@ -113,9 +110,9 @@ impl RequestClient {
             self.written = answer.header.map_or(0, |header| header.revision);
             return Ok(());
         }
-        // It was there from an earlier run: the next attempt knows.
+        // The key is left over from an earlier run. Use its revision in the next attempt.
         self.written = answer.responses.iter().find_map(found).unwrap_or(0);
-        Err(Status::aborted("somebody else has written the key"))
+        Err(Status::aborted("key was modified by another client"))
     }
 }
 
