@@ -1,4 +1,4 @@
-//! The known state of the members, and the changes to report.
+//! Tracks the last known state of each member and derives events from its status reports.
 
 use super::flavor::ClusterKind;
 use journal::{Event, StatusEvent};
@@ -6,10 +6,10 @@ use runtime::status_client::{LinkReport, MemberReport};
 use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
 
-/// How much of the story is kept for the screen.
+/// Maximum number of events kept for display.
 const SENTENCES_KEPT: usize = 100;
 
-/// An event is not reported again if it repeats one of the last few and that one is recent.
+/// An event is dropped if it duplicates one of the last `DEDUP_EVENTS` events within `DEDUP_WINDOW_MS`.
 const REPEATED_WITHIN: usize = 8;
 const REPEATED_MS: u64 = 30_000;
 
@@ -18,7 +18,7 @@ const REPEATED_MS: u64 = 30_000;
 pub(super) struct ClusterView {
     pub(super) flavor: ClusterKind,
     pub(super) members: Vec<Member>,
-    /// What happened last, oldest first.
+    /// Recent events, oldest first.
     pub(super) story: VecDeque<TimestampedEventText>,
 }
 
@@ -29,47 +29,45 @@ pub(super) struct Member {
     pub(super) client: String,
     pub(super) peer: String,
     pub(super) state: ProcessState,
-    /// The cluster goes on without it for good.
+    /// The member was permanently removed from the cluster.
     pub(super) removed: bool,
-    /// Its id in hex, once it has said it.
+    /// Member id in hex. Empty until the first status report.
     id: String,
-    /// The process that was started here last; an answer of it may still come when it is known to be dead.
+    /// PID of the most recently spawned process, used to ignore responses that arrive after its exit.
     last_pid: u32,
-    /// The last that it said.
+    /// The latest status report.
     pub(super) report: Option<MemberReport>,
-    /// The last decision that was reported.
+    /// The last decision added to the event log.
     told: Option<StatusEvent>,
-    /// It came, or came back, and reads in the log what the others did before: until it has this entry, it tells of changes of long ago.
+    /// The cluster's commit index when this member started. Until that is applied, the membership changes it reports are log
+    /// replay.
     reads_up_to: Option<u64>,
-    /// A different server answers at this member's address.
+    /// A different server responds at this member's address.
     pub(super) stranger: bool,
 }
 
 /// Whether a member's process is running.
 #[derive(Clone, Debug)]
 pub(super) enum ProcessState {
-    /// Its process runs.
     Running {
-        /// Which.
         pid: u32,
-        /// Whether it was started here; what others started is theirs to end.
+        /// Whether the supervisor spawned the process. It never signals any other process.
         ours: bool,
-        /// Whether it answers.
+        /// Whether the last status poll succeeded.
         answers: bool,
     },
-    /// Its process is gone.
     Down {
-        /// "killed by signal 9".
+        /// For example, "killed by signal 9".
         why: String,
-        /// When it is started again, if by itself.
+        /// Time of the automatic restart, if one is scheduled.
         restart: Option<Instant>,
     },
 }
 
-/// Something that happened, in plain words.
+/// A human-readable event log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct TimestampedEventText {
-    /// Milliseconds since 1970, by the clock of the process where it happened. All processes are on this machine.
+    /// Unix time in milliseconds, taken by the originating process. All processes share this machine's clock.
     pub(super) wall_ms: u64,
     pub(super) text: String,
     /// The index of the reporting member, and its event without durations. `None` if there is no known event.
@@ -79,17 +77,15 @@ pub(super) struct TimestampedEventText {
 /// A change to show to the user.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum MemberEventToShow {
-    /// A member's role, term or leader is another than before.
+    /// A member's role, term or leader changed.
     Role {
-        /// Which member.
         member: usize,
     },
-    /// A member answers no more, though its process is there.
+    /// A member's process is running but stopped responding.
     Silent {
-        /// Which member.
         member: usize,
     },
-    /// A member decided something.
+    /// A member reported a protocol decision.
     Decided(TimestampedEventText),
 }
 
@@ -100,7 +96,6 @@ impl ClusterView {
         board
     }
 
-    /// There is one more member.
     pub(super) fn join(&mut self, name: &str, client: String, peer: String) {
         self.members.push(Member {
             name: name.to_owned(),
@@ -117,12 +112,12 @@ impl ClusterView {
         });
     }
 
-    /// Something happened here, now.
+    /// Logs a supervisor event with the current time.
     pub(super) fn say(&mut self, text: String) {
         self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
     }
 
-    /// A process was started.
+    /// Records that a member's process was spawned.
     pub(super) fn started(&mut self, member: usize, pid: u32) {
         let reads_up_to = self.members.iter().filter_map(|member| Some(member.report.as_ref()?.commit)).max();
         let member = &mut self.members[member];
@@ -132,12 +127,12 @@ impl ClusterView {
         member.last_pid = pid;
         member.report = None;
         if again {
-            let text = format!("{} is started again", member.name);
+            let text = format!("{} restarted", member.name);
             self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
         }
     }
 
-    /// A process is gone.
+    /// Records that a member's process exited.
     pub(super) fn ended(&mut self, member: usize, why: String, restart: Option<Instant>) {
         let member = &mut self.members[member];
         let text = format!("{} is down: {why}", member.name);
@@ -146,11 +141,11 @@ impl ClusterView {
         self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
     }
 
-    /// A member said something, or nothing in time.
+    /// Handles the result of a status poll (`None` if it failed or timed out) and returns the resulting events.
     pub(super) fn heard(&mut self, index: usize, report: Option<MemberReport>) -> Vec<MemberEventToShow> {
         let mut news = Vec::new();
         if self.members[index].removed && self.members[index].pid().is_none() {
-            // Its last answer came late, or another process has its port now.
+            // Either a late response, or another process now uses the port.
             return news;
         }
         let report = self.own_report(index, report);
@@ -159,23 +154,23 @@ impl ClusterView {
             match &mut member.state {
                 ProcessState::Running { answers: answers @ true, ours: true, .. } => {
                     *answers = false;
-                    // One that was removed is about to stop.
+                    // A removed member is expected to stop.
                     news.extend((!member.removed).then_some(MemberEventToShow::Silent { member: index }));
                 }
-                // Of a process that was started by hand, nothing but its answers is known.
+                // A manually started process can be observed only through status polls.
                 ProcessState::Running { ours: false, .. } => {
-                    self.ended(index, "started by hand, and answers no more".to_owned(), None)
+                    self.ended(index, "manually started process stopped responding".to_owned(), None)
                 }
                 _ => {}
             }
             return news;
         };
-        // If the member was reported as silent, report that it answers again.
+        // If the member was reported as unresponsive, report its recovery.
         let was_silent = matches!(member.state, ProcessState::Running { answers: false, .. });
         match &mut member.state {
             ProcessState::Running { answers, .. } => *answers = true,
             ProcessState::Down { .. } if report.pid == member.last_pid => return news,
-            // The user started it by hand.
+            // The user started the member manually.
             state @ ProcessState::Down { .. } => *state = ProcessState::Running { pid: report.pid, ours: false, answers: true },
         }
         let changed = member
@@ -210,7 +205,8 @@ impl ClusterView {
         news
     }
 
-    /// What was heard at a member's address, if it is that member's: another cluster's may have taken the port of one that is down.
+    /// Returns `report` only if it came from this member. Another cluster's member may have bound the port while this member was
+    /// down.
     fn own_report(&mut self, index: usize, report: Option<MemberReport>) -> Option<MemberReport> {
         let member = &mut self.members[index];
         let Some(report) = report else {
@@ -219,7 +215,7 @@ impl ClusterView {
         };
         let is_other_process = matches!(member.state, ProcessState::Running { pid, .. } if report.pid != 0 && report.pid != pid);
         let differs = |said: &str, own: &str| !said.is_empty() && !own.is_empty() && said != own;
-        // Servers of two ensembles may have the same number, but not the same port for clients.
+        // Servers of two ensembles may share an id, but not a client port.
         let is_other_member =
             differs(&report.id, &member.id) || differs(&report.name, &member.name) || differs(&report.client, &member.client);
         if !is_other_member && !is_other_process {
@@ -227,7 +223,7 @@ impl ClusterView {
             return Some(report);
         }
         if is_other_member && !std::mem::replace(&mut member.stranger, true) {
-            let text = format!("another cluster's member, process {}, answers at the address of {}", report.pid, member.name);
+            let text = format!("a member of another cluster (pid {}) is using the address of {}", report.pid, member.name);
             self.say(text);
         }
         None
@@ -241,13 +237,12 @@ impl ClusterView {
         }
     }
 
-    /// The member that leads: it says so itself, and of several that do, the one with the highest term is right.
+    /// Returns the responsive member that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<&Member> {
         let leads = |member: &&Member| member.answers() && member.report.as_ref().is_some_and(|report| report.role == "leader");
         self.members.iter().filter(leads).max_by_key(|member| member.report.as_ref().map(|report| report.term))
     }
 
-    /// What the member with this id is called.
     pub(super) fn name_of(&self, id: &str) -> Option<&str> {
         self.members.iter().find(|member| member.id == id).map(|member| member.name.as_str())
     }
@@ -261,23 +256,23 @@ impl ClusterView {
         })
     }
 
-    /// What is to be said of a change of the members while others do not answer.
+    /// Returns a warning to append to a membership change message if members other than `index` are unresponsive.
     pub(super) fn missing_beside(&self, index: usize) -> String {
         let others = self.members.iter().enumerate().filter(|(other, member)| *other != index && !member.removed);
         let missing: Vec<&str> = others.filter(|(_, member)| !member.answers()).map(|(_, member)| member.name.as_str()).collect();
         match &missing[..] {
             [] => String::new(),
-            [one] => format!(". {one} does not answer: the cluster agrees only once it has been back for 5 s, or refuses"),
+            [one] => format!(". {one} is not responding: the cluster rejects the change until it has been back for 5 s"),
             more => format!(
-                ". {} do not answer: the cluster agrees only once they have been back for 5 s, or refuses",
+                ". {} are not responding: the cluster rejects the change until they have been back for 5 s",
                 more.join(" and ")
             ),
         }
     }
 
-    /// Puts a sentence where it belongs: members are heard one after the other, whatever came first.
+    /// Inserts an event in timestamp order. Members are polled independently, so events arrive out of order.
     fn tell(&mut self, sentence: TimestampedEventText) {
-        // A member that finds no majority reports it repeatedly.
+        // A member without a quorum reports the same event repeatedly.
         let is_told = |earlier: &TimestampedEventText| {
             sentence.wall_ms.abs_diff(earlier.wall_ms) < REPEATED_MS
                 && earlier.origin == sentence.origin
@@ -293,9 +288,9 @@ impl ClusterView {
         }
     }
 
-    /// "m2 stood for election in term 3: its link to m1 was refused".
+    /// Prefixes `text` with the member's name and, for etcd, replaces member ids with names.
     fn sentence(&self, member: usize, text: &str) -> String {
-        // A ZooKeeper server's id is a small number, which may mean anything in a sentence.
+        // ZooKeeper server ids are small integers, so replacing them would also match unrelated numbers.
         if self.flavor == ClusterKind::Zookeeper {
             return format!("{} (server {}): {text}", self.members[member].name, self.members[member].id);
         }
@@ -319,7 +314,7 @@ impl Member {
         }
     }
 
-    /// Its process, if it was started here.
+    /// Returns the PID if the supervisor spawned the process.
     pub(super) fn own_pid(&self) -> Option<u32> {
         match self.state {
             ProcessState::Running { pid, ours: true, .. } => Some(pid),
@@ -327,13 +322,13 @@ impl Member {
         }
     }
 
-    /// What it says of its link to another member, if it answers.
+    /// Returns this member's report on its link to `other`, or `None` if this member is unresponsive.
     pub(super) fn link_to(&self, other: &Member) -> Option<&LinkReport> {
         let report = self.report.as_ref().filter(|_| self.answers())?;
         report.links.iter().find(|link| link.id == other.id)
     }
 
-    /// One word: its role, or why it has none.
+    /// Returns the member's role, or its process state if the role is unknown.
     pub(super) fn role(&self) -> &str {
         match (&self.state, &self.report) {
             (ProcessState::Down { .. }, _) => "down",
@@ -345,7 +340,7 @@ impl Member {
     }
 }
 
-/// Now, in milliseconds since 1970.
+/// Returns the current Unix time in milliseconds.
 pub(super) fn wall_ms() -> u64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
@@ -401,9 +396,9 @@ mod tests {
     fn a_decision_is_told_once_and_with_names_also_of_the_dead() {
         let mut board = board();
         board.ended(0, "killed by signal 9".to_owned(), None);
-        let decision = format!("stood for election in term 3: its link to {} was refused", IDS[0]);
+        let decision = format!("started an election in term 3: connection to {} refused", IDS[0]);
         let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
-        let text = "m2 stood for election in term 3: its link to m1 was refused".to_owned();
+        let text = "m2 started an election in term 3: connection to m1 refused".to_owned();
         assert_eq!(
             news,
             [
@@ -413,7 +408,7 @@ mod tests {
         );
         let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
         assert_eq!(news, []);
-        // It was decided long before m1 was seen to be down.
+        // The decision's timestamp precedes m1's exit.
         let story: Vec<&str> = board.story.iter().map(|sentence| sentence.text.as_str()).collect();
         assert_eq!(story, [text.as_str(), "m1 is down: killed by signal 9"]);
     }
@@ -437,7 +432,7 @@ mod tests {
         assert_eq!(board.heard(2, None), [MemberEventToShow::Silent { member: 2 }]);
         assert_eq!(board.heard(2, None), []);
         assert_eq!((board.members[2].role(), board.is_settled()), ("silent", false));
-        // Programs that saw the member go silent get an update when it answers again, though nothing else changed.
+        // A member that becomes responsive again emits an event even if nothing else changed.
         let same = || Some(report(IDS[2], "follower", 2, IDS[0], &[]));
         assert_eq!(board.heard(2, same()), [MemberEventToShow::Role { member: 2 }]);
         assert_eq!(board.heard(2, same()), []);
@@ -454,9 +449,9 @@ mod tests {
             assert_eq!(board.heard(1, stranger()), []);
         }
         assert_eq!((board.members[1].role(), board.leader().map(|leader| leader.name.as_str())), ("down", Some("m1")));
-        let said = "another cluster's member, process 4711, answers at the address of m2";
+        let said = "a member of another cluster (pid 4711) is using the address of m2";
         assert_eq!(board.story.iter().filter(|sentence| sentence.text == said).count(), 1);
-        // Its own new process has the port taken from it, and is not what answers there.
+        // After a restart, the foreign server still holds the port and is still ignored.
         board.started(1, 102);
         board.heard(1, stranger());
         assert_eq!(board.members[1].role(), "starting");
@@ -474,15 +469,15 @@ mod tests {
         board.heard(1, server(4711, 21));
         assert_eq!((board.members[1].role(), board.members[1].stranger), ("down", true));
         board.heard(1, server(4712, 2));
-        assert_eq!((board.members[1].pid(), board.members[1].stranger), (Some(4712), false), "it was started by hand");
+        assert_eq!((board.members[1].pid(), board.members[1].stranger), (Some(4712), false), "manually started server");
     }
 
     #[test]
     fn of_a_member_that_was_removed_nothing_more_is_heard() {
         let mut board = board();
         board.members[2].removed = true;
-        assert_eq!(board.heard(2, None), [], "it is stopping");
-        board.ended(2, "ended with code 0".to_owned(), None);
+        assert_eq!(board.heard(2, None), [], "removed member is expected to stop");
+        board.ended(2, "exited with code 0".to_owned(), None);
         let told = board.story.len();
         for pid in [102, 4711] {
             assert_eq!(board.heard(2, Some(MemberReport { pid, ..report(IDS[2], "leader", 9, IDS[2], &["leads"]) })), []);
@@ -507,7 +502,7 @@ mod tests {
         assert_eq!(board.heard(3, says(9, &["voters are now 1", "voters are now 2"])), []);
         assert_eq!(board.heard(3, says(10, &["voters are now 1", "voters are now 2", "voters are now 3"])).len(), 1);
         let story: Vec<&str> = board.story.iter().map(|sentence| sentence.text.as_str()).collect();
-        assert_eq!(story, ["m1 learners are m4", "m4 voters are now 3"], "and its id has a name by now");
+        assert_eq!(story, ["m1 learners are m4", "m4 voters are now 3"], "id should be replaced with the name");
     }
 
     #[test]
@@ -515,7 +510,7 @@ mod tests {
         let mut board = board();
         board.ended(1, "exit code 1".to_owned(), None);
         board.heard(1, Some(MemberReport { pid: 101, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
-        assert_eq!(board.members[1].role(), "down", "a dead process's last answer came late");
+        assert_eq!(board.members[1].role(), "down", "late response from an exited process");
         board.heard(1, Some(MemberReport { pid: 4711, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
         assert_eq!((board.members[1].pid(), board.members[1].own_pid()), (Some(4711), None));
         board.heard(1, None);

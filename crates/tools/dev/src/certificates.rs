@@ -1,10 +1,10 @@
-//! The certificates of a cluster with TLS that is started here.
+//! Generates the certificates for a local TLS cluster.
 //!
 //! ```text
 //!   tls/
 //!     ca.pem                            the CA that members and clients trust
-//!     member.pem      member-key.pem    what members show to clients and to each other
-//!     client.pem      client-key.pem    what clients show
+//!     member.pem      member-key.pem    server and peer certificate
+//!     client.pem      client-key.pem    client certificate
 //! ```
 
 use cli::dev_endpoints::DevTlsFiles;
@@ -12,26 +12,25 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tls::{CertificateAndKeyPaths, CertificateParams, Connector, Issuer, Settings, TlsSetupError};
 
-/// Ten years: a cluster to play with shall not end by itself.
+/// Certificate validity: ten years, so that expiry never breaks a dev cluster.
 const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
-/// The folder that holds the certificates.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CertificateFolder(PathBuf);
 
 impl CertificateFolder {
-    /// Those of the cluster in this folder.
+    /// Returns the certificate directory of the cluster in `dir`.
     pub fn of(dir: &Path) -> CertificateFolder {
         CertificateFolder(dir.join("tls"))
     }
 
-    /// Makes them, if they are not there.
+    /// Generates the certificates unless all files already exist.
     pub fn prepare(&self) -> Result<(), String> {
         let there = ["ca.pem", "member.pem", "member-key.pem", "client.pem", "client-key.pem"];
         if there.iter().all(|name| self.0.join(name).is_file()) {
             return Ok(());
         }
-        self.make().map_err(|error| format!("cannot make certificates: {error}"))
+        self.make().map_err(|error| format!("cannot generate certificates: {error}"))
     }
 
     fn make(&self) -> Result<(), TlsSetupError> {
@@ -48,13 +47,13 @@ impl CertificateFolder {
         self.0.join(name).display().to_string()
     }
 
-    /// For clients, which may be started elsewhere.
+    /// Returns the client TLS files as absolute paths, because clients may run in another working directory.
     pub fn files(&self) -> DevTlsFiles {
         let here = CertificateFolder(std::path::absolute(&self.0).unwrap_or_else(|_| self.0.clone()));
         DevTlsFiles { cacert: here.path("ca.pem"), cert: here.path("client.pem"), key: here.path("client-key.pem") }
     }
 
-    /// What etcdctl has to be given.
+    /// The TLS flags to pass to etcdctl.
     pub fn flags(&self) -> String {
         format!("--cacert {} --cert {} --key {}", self.path("ca.pem"), self.path("client.pem"), self.path("client-key.pem"))
     }
@@ -79,7 +78,7 @@ impl CertificateFolder {
         of("").into_iter().chain(of("peer-")).chain(asks).collect()
     }
 
-    /// A ZooKeeper server's lines of zoo.cfg. It wants key and certificate in one file, which is written here.
+    /// Returns the TLS settings for zoo.cfg, and writes the combined key and certificate file that ZooKeeper requires.
     pub fn zoo_cfg(&self) -> std::io::Result<String> {
         let (store, authority) = (self.path("member-store.pem"), self.path("ca.pem"));
         std::fs::write(&store, [std::fs::read(self.path("member-key.pem"))?, std::fs::read(self.path("member.pem"))?].concat())?;
@@ -88,7 +87,7 @@ impl CertificateFolder {
         Ok(keys.concat() + "sslQuorum=true\nserverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n")
     }
 
-    /// A member's lines of its configuration file.
+    /// Returns the TLS sections of an etcd configuration file.
     pub fn configuration(&self) -> String {
         let section = |name: &str| {
             let (authority, own, key) = (self.path("ca.pem"), self.path("member.pem"), self.path("member-key.pem"));

@@ -11,30 +11,30 @@ use serde::Deserialize;
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 pub(super) enum PageCommand {
-    /// End a member's process without a warning.
+    /// Kill a member with SIGKILL.
     Kill(String),
-    /// Let it hang …
+    /// Pause a member with SIGSTOP.
     Pause(String),
-    /// … and go on.
+    /// Resume a paused member with SIGCONT.
     Continue(String),
-    /// Start it again now.
+    /// Restart a stopped member immediately.
     Start(String),
-    /// Cut the link between two members …
+    /// Cut the link between two members.
     Cut([String; 2]),
-    /// … and heal it.
+    /// Heal the link between two members.
     Heal([String; 2]),
-    /// Write this text once.
+    /// Write this value once.
     Write(String),
-    /// Write all the time, or no longer.
+    /// Enable or disable continuous writes.
     Steady(bool),
     /// Add a member.
     Add,
-    /// Remove the last one.
+    /// Remove the last member.
     Remove,
 }
 
 impl Supervisor {
-    /// Does it, or says why not where everybody reads what happens.
+    /// Executes a command. Failures are reported in the event log.
     pub(super) fn obey(&mut self, order: PageCommand) {
         match order {
             PageCommand::Kill(name) => self.signal(&name, Signal::KILL),
@@ -42,7 +42,7 @@ impl Supervisor {
             PageCommand::Continue(name) => self.signal(&name, Signal::CONT),
             PageCommand::Start(name) => match self.find(&name) {
                 Some(member) => self.start_again(member),
-                None => self.board.say(format!("nobody here is called {name}")),
+                None => self.board.say(format!("unknown member {name}")),
             },
             PageCommand::Cut(names) => self.cut(&names, true),
             PageCommand::Heal(names) => self.cut(&names, false),
@@ -56,7 +56,7 @@ impl Supervisor {
         }
     }
 
-    /// Starts a dead member now.
+    /// Restarts a member immediately if it is down.
     pub(super) fn start_again(&mut self, member: usize) {
         let is_down = self
             .board
@@ -64,18 +64,18 @@ impl Supervisor {
             .get(member)
             .is_some_and(|member| !member.removed && matches!(member.state, ProcessState::Down { .. }));
         if is_down && self.spawn(member).is_err() {
-            self.board.ended(member, "cannot be started".to_owned(), None);
+            self.board.ended(member, "failed to start".to_owned(), None);
         }
     }
 
     fn signal(&mut self, name: &str, signal: Signal) {
         let Some(pid) = self.find(name).and_then(|member| self.board.members[member].own_pid()) else {
-            self.board.say(format!("no process that was started here is called {name}"));
+            self.board.say(format!("{name} is not a running member started by `quorate dev`"));
             return;
         };
         let said = match signal {
-            Signal::STOP if self.feed.paused.insert(pid) => Some("is paused: it hears and says nothing, and does not know it"),
-            Signal::CONT if self.feed.paused.remove(&pid) => Some("goes on"),
+            Signal::STOP if self.feed.paused.insert(pid) => Some("paused (SIGSTOP): it neither sends nor processes messages"),
+            Signal::CONT if self.feed.paused.remove(&pid) => Some("resumed"),
             _ => None,
         };
         send(pid, signal);

@@ -11,10 +11,10 @@ use std::fs;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum ClusterKind {
-    /// Its members are `quorate etcd`.
+    /// Members run `quorate etcd`.
     #[default]
     Etcd,
-    /// Its members are `quorate zookeeper`.
+    /// Members run `quorate zookeeper`.
     Zookeeper,
 }
 
@@ -23,7 +23,7 @@ impl ClusterKind {
         if options.zookeeper { ClusterKind::Zookeeper } else { ClusterKind::Etcd }
     }
 
-    /// The original's client port.
+    /// The upstream default client port.
     pub(super) fn base_port(self) -> u16 {
         match self {
             ClusterKind::Etcd => 2379,
@@ -31,8 +31,8 @@ impl ClusterKind {
         }
     }
 
-    /// How far a member's other ports are above its client port. ZooKeeper: 2888, where the leader serves its learners, 3888, for
-    /// elections, and 2182, for operators (Java's 8080 is often taken), if the clients' is 2181.
+    /// Offsets of a member's other ports from its client port. For ZooKeeper on 2181, they give the quorum port 2888, the
+    /// election port 3888 and the admin port 2182 (Java's 8080 is often in use).
     pub(super) fn peer_port_offsets(self) -> &'static [u16] {
         match self {
             ClusterKind::Etcd => &[1],
@@ -51,7 +51,7 @@ impl ClusterKind {
         }
     }
 
-    /// Of a member's configuration file.
+    /// Extension of the configuration file.
     pub(super) fn extension(self) -> &'static str {
         match self {
             ClusterKind::Etcd => "yml",
@@ -59,7 +59,7 @@ impl ClusterKind {
         }
     }
 
-    /// Where a member tells how it is.
+    /// Offset of the port that serves the status endpoint.
     pub(super) fn status_port_offset(self) -> u16 {
         match self {
             ClusterKind::Etcd => 0,
@@ -67,7 +67,7 @@ impl ClusterKind {
         }
     }
 
-    /// How clients and peers write an address.
+    /// Formats a loopback address as clients and peers expect it.
     pub(super) fn address(self, port: u16, tls: bool) -> String {
         match self {
             ClusterKind::Etcd if tls => format!("https://127.0.0.1:{port}"),
@@ -76,7 +76,7 @@ impl ClusterKind {
         }
     }
 
-    /// What the protocol calls an era with one leader.
+    /// The protocol's name for a leadership term.
     pub(super) fn era(self) -> &'static str {
         match self {
             ClusterKind::Etcd => "term",
@@ -84,7 +84,7 @@ impl ClusterKind {
         }
     }
 
-    /// What follows the program's name to start a member.
+    /// Command-line arguments that start a member.
     pub(super) fn arguments(self, member: &MemberPlan) -> Vec<OsString> {
         let config = member.config.as_os_str().to_owned();
         match self {
@@ -93,7 +93,7 @@ impl ClusterKind {
         }
     }
 
-    /// What to try first: a write and a read.
+    /// Example write and read commands.
     pub(super) fn examples(self) -> [&'static str; 2] {
         match self {
             ClusterKind::Etcd => ["put greeting hello", "get greeting"],
@@ -101,7 +101,7 @@ impl ClusterKind {
         }
     }
 
-    /// Puts into a member's folder what must be there before it starts. ZooKeeper: its number.
+    /// Creates the files that a member needs before it starts: `myid` for ZooKeeper.
     pub(super) fn prepare(self, member: &MemberPlan) -> Result<(), String> {
         if self == ClusterKind::Zookeeper {
             fs::create_dir_all(&member.data).map_err(|error| format!("cannot create {}: {error}", member.data.display()))?;
@@ -110,7 +110,7 @@ impl ClusterKind {
         Ok(())
     }
 
-    /// A member's configuration file, as an operator would write it.
+    /// Renders a member's configuration file.
     pub(super) fn configuration(self, member: &MemberPlan, members: &[MemberPlan]) -> String {
         match self {
             ClusterKind::Etcd => etcd(member, members),
@@ -154,7 +154,7 @@ fn zookeeper(member: &MemberPlan, members: &[MemberPlan]) -> String {
          admin.serverPort={}\n\
          4lw.commands.whitelist=*\n",
         member.config.display(),
-        // java.util.Properties takes a backslash for an escape.
+        // java.util.Properties treats a backslash as an escape character.
         member.data.display().to_string().replace('\\', "\\\\"),
         member.client_port,
         member.ports()[3]

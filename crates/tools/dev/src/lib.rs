@@ -1,16 +1,17 @@
-//! `quorate dev`: a cluster on this machine, one process per member, to see what a cluster does.
+//! `quorate dev`: runs a local cluster for experimentation, one process per member.
 //!
 //! ```text
-//!   plan        which members, on which ports, in which folder          may it be started here?
-//!   supervisor  starts them, asks how they are, restarts the dead       what happened?
-//!   board       what is known of them                                   what of that is news?
-//!   members     adds and removes some at a key
-//!   orders      kills, pauses and starts them                           at the user's request
-//!   links       cuts and heals what stands between them
-//!   writer      writes as a client does                                 how long did it wait?
-//!   flavor      what differs between etcd's and ZooKeeper's
-//!   page        all of this in a browser
-//!   screen      a live table, on a terminal    │  lines  plain lines or JSON, in a pipe
+//!   plan          member names, ports and directories; preflight checks
+//!   supervisor    starts, polls and restarts the member processes
+//!   cluster_view  last known member state and the event log
+//!   members       adds and removes members
+//!   commands      user commands: kill, pause, start
+//!   links         cuts and heals links between members
+//!   writer        issues client writes and measures their latency
+//!   flavor        differences between etcd and ZooKeeper
+//!   page          web UI
+//!   screen        terminal UI
+//!   lines         plain text or JSON output for pipes
 //! ```
 
 #![forbid(unsafe_code)]
@@ -43,22 +44,22 @@ use supervisor::{Supervisor, SupervisorEvent};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
-/// How long a cluster may take to get a leader.
+/// Timeout for the initial leader election.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
-/// How long to wait for the other members once there is a leader.
+/// Timeout for the remaining members to follow the first leader.
 const OTHERS_WITHIN: Duration = Duration::from_secs(5);
 
-/// Runs until the user stops it. An invalid request is reported in one line.
+/// Runs the cluster until the user stops it. Errors are printed on a single line.
 pub fn run(options: &args::DevArgs) -> ExitCode {
     let prepared = plan::plan(options).and_then(|members| plan::prepare(options, &members).map(|()| members));
     let members = match prepared {
         Ok(members) => members,
         Err(why) => return fail(&why),
     };
-    // One thread: members are tied to the life of the thread that starts them.
+    // Single-threaded, because a member process is killed when the thread that spawned it exits.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return fail(&format!("cannot start: {error}")),
+        Err(error) => return fail(&format!("cannot start the async runtime: {error}")),
     };
     let outcome = runtime.block_on(supervise(options, members));
     forget_dev(kind(options));
@@ -68,7 +69,7 @@ pub fn run(options: &args::DevArgs) -> ExitCode {
     }
 }
 
-/// For which clients it leaves a note.
+/// The product whose client commands read the saved endpoints.
 fn kind(options: &args::DevArgs) -> Product {
     if options.zookeeper { Product::Zookeeper } else { Product::Etcd }
 }
@@ -104,7 +105,7 @@ async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> R
         }
     }
     if let Err(error) = remember_dev(kind(options), &DevEndpointsFile { pid: std::process::id(), endpoints, tls }) {
-        eprintln!("quorate dev: other commands need --endpoints, because the members' addresses cannot be noted ({error})");
+        eprintln!("quorate dev: cannot save the member endpoints ({error}); pass --endpoints to other commands");
     }
     let shown = if options.json {
         lines::show(&mut supervisor, &mut lines::JsonLines, &mut stop).await
@@ -117,7 +118,7 @@ async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> R
     shown
 }
 
-/// Waits until there is a leader and the other members follow it, or until waiting longer is pointless.
+/// Waits until all members follow one leader. Fails if no leader is elected in time, but tolerates slow followers.
 async fn settle(supervisor: &mut Supervisor) -> Result<(), String> {
     let started = Instant::now();
     let mut led_since = None;
@@ -127,24 +128,24 @@ async fn settle(supervisor: &mut Supervisor) -> Result<(), String> {
             None => started + LEADER_WITHIN,
         };
         match tokio::time::timeout_at(limit, supervisor.next()).await {
-            // Before there was a cluster, an end is a failure to start: the folder is damaged, say.
+            // An exit before the cluster has formed is a startup failure, such as a corrupt data directory.
             Ok(SupervisorEvent::Down(member)) => {
                 let name = &supervisor.board.members[member].name;
-                return Err(format!("{name} does not start: {}", supervisor.last_words(member)));
+                return Err(format!("{name} failed to start: {}", supervisor.last_words(member)));
             }
             Ok(_) if supervisor.board.leader().is_some() => led_since = led_since.or_else(|| Some(Instant::now())),
             Ok(_) => {}
             Err(_) if led_since.is_some() => return Ok(()),
             Err(_) => {
                 let logs = supervisor.planned().iter().map(|member| member.log.display().to_string()).collect::<Vec<_>>();
-                return Err(format!("no leader within {} s; see {}", LEADER_WITHIN.as_secs(), logs.join(", ")));
+                return Err(format!("no leader elected within {} s; see {}", LEADER_WITHIN.as_secs(), logs.join(", ")));
             }
         }
     }
     Ok(())
 }
 
-/// Ends when Ctrl-C is pressed or SIGTERM comes.
+/// Returns a future that completes on SIGINT, SIGTERM or SIGHUP.
 fn stop_requested() -> Result<impl Future<Output = ()>, String> {
     let listen = |kind| signal(kind).map_err(|error| format!("cannot listen for signals: {error}"));
     let (mut interrupt, mut terminate, mut hangup) =
@@ -158,7 +159,7 @@ fn stop_requested() -> Result<impl Future<Output = ()>, String> {
     })
 }
 
-/// This program as one would type it: by name if the shell finds it, else by path.
+/// Returns the shell command for this binary: its name if it is on `PATH`, otherwise its path.
 fn show_program() -> String {
     let program = this_program();
     let on_path = std::env::var_os("PATH").is_some_and(|path| {
@@ -176,7 +177,7 @@ fn show_program() -> String {
     }
 }
 
-/// A command as lines that can be copied together: one that is long is broken before its flags.
+/// Wraps a long command before each flag, using shell line continuations.
 fn lines_of(command: &str) -> Vec<String> {
     const WIDTH: usize = 76;
     if command.len() <= WIDTH {
@@ -190,20 +191,20 @@ fn lines_of(command: &str) -> Vec<String> {
     parts.iter().enumerate().map(line).collect()
 }
 
-/// What to try first.
+/// Returns example commands with their descriptions.
 fn suggestions(supervisor: &Supervisor) -> Vec<(String, &'static str)> {
     let program = show_program();
     let leader = supervisor.board.leader().and_then(board::Member::pid);
     let mut suggestions: Vec<(String, &'static str)> = Vec::new();
-    suggestions.extend(leader.map(|pid| (format!("kill -9 {pid}"), "the leader's process, and watch what happens")));
+    suggestions.extend(leader.map(|pid| (format!("kill -9 {pid}"), "kill the leader and watch the failover")));
     let [write, read] = supervisor.board.flavor.examples();
-    suggestions.push((format!("{program} {write}"), "still works"));
-    suggestions.push((format!("{program} {read}"), "and so does this"));
+    suggestions.push((format!("{program} {write}"), "writes still succeed"));
+    suggestions.push((format!("{program} {read}"), "reads still succeed"));
     let first = supervisor.planned().first();
     if let Some((member, tls)) = first.and_then(|member| Some((member, member.tls.as_ref()?))) {
-        // A variable would add other members to it.
+        // `ETCDCTL_ENDPOINTS` would add unrelated endpoints.
         let etcdctl = format!("env -u ETCDCTL_ENDPOINTS etcdctl --endpoints {} {} {read}", member.client(), tls.flags());
-        suggestions.push((etcdctl, "the same with etcd's own client"));
+        suggestions.push((etcdctl, "read the key with etcdctl"));
     }
     suggestions
 }

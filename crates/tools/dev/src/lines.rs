@@ -1,4 +1,4 @@
-//! Line-by-line output of the cluster's state, for people who read a pipe or for programs.
+//! Line-oriented output of the cluster's state, as plain text or JSON.
 
 use super::board::{ClusterView, MemberEventToShow, ProcessState, TimestampedEventText, wall_ms};
 use super::supervisor::{Supervisor, SupervisorEvent};
@@ -9,20 +9,20 @@ use serde::Serialize;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-/// How long a sentence waits for those that happened before it and were heard after it: members are asked one after the other.
+/// Time to buffer events before sorting and printing them. Members are polled independently, so events arrive out of order.
 const PATIENCE: Duration = Duration::from_millis(300);
 
 /// A format for line-by-line output.
 pub(super) trait LineFormat {
-    /// The cluster has a leader.
+    /// Formats the initial output, printed once the cluster has a leader.
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String>;
-    /// Something happened; none, one or several lines.
+    /// Formats an event as zero or more lines.
     fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<TimestampedEventText>;
-    /// How long lines wait, to be put in order.
+    /// Time to buffer lines for sorting by timestamp.
     fn patience(&self) -> Duration;
 }
 
-/// Prints until `stop` ends.
+/// Prints events until `stop` completes.
 pub(super) async fn show(
     supervisor: &mut Supervisor,
     voice: &mut impl LineFormat,
@@ -54,12 +54,12 @@ pub(super) async fn show(
     }
 }
 
-/// False if nobody reads any more.
+/// Returns `false` if stdout is closed.
 fn print(lines: Vec<String>) -> bool {
     lines.iter().try_for_each(|line| cli::text::write_stdout(format!("{line}\n").as_bytes())).is_ok()
 }
 
-/// Plain text, for people.
+/// Human-readable output.
 pub(super) struct PlainLines;
 
 impl LineFormat for PlainLines {
@@ -67,9 +67,9 @@ impl LineFormat for PlainLines {
         let board = &supervisor.board;
         let leader = board.leader();
         let mut lines = vec![format!(
-            "a cluster of {} is ready; {} leads {} {}",
+            "cluster of {} is ready; {} is leader in {} {}",
             board.members.len(),
-            leader.map_or("nobody", |leader| &leader.name),
+            leader.map_or("no member", |leader| &leader.name),
             board.flavor.era(),
             leader.and_then(|leader| leader.report.as_ref()).map_or(0, |report| report.term)
         )];
@@ -90,7 +90,7 @@ impl LineFormat for PlainLines {
                 parts => lines.extend([format!("  # {why}:")].into_iter().chain(parts.iter().map(|part| format!("  {part}")))),
             }
         }
-        lines.extend(supervisor.page.as_ref().map(|page| format!("in a browser: {page}")));
+        lines.extend(supervisor.page.as_ref().map(|page| format!("web UI: {page}")));
         lines
     }
 
@@ -101,7 +101,7 @@ impl LineFormat for PlainLines {
             SupervisorEvent::Down(member) => vec![now(down(supervisor, *member))],
             SupervisorEvent::Restarted(member) => {
                 let member = &board.members[*member];
-                vec![now(format!("{} is started again (pid {})", member.name, member.pid().unwrap_or(0)))]
+                vec![now(format!("{} restarted (pid {})", member.name, member.pid().unwrap_or(0)))]
             }
         }
     }
@@ -119,7 +119,7 @@ fn sentence(board: &ClusterView, news: &MemberEventToShow) -> Option<Timestamped
     match news {
         MemberEventToShow::Decided(sentence) => Some(sentence.clone()),
         MemberEventToShow::Silent { member } => {
-            Some(now(format!("{} does not answer, though its process is there", board.members[*member].name)))
+            Some(now(format!("{} is running but not responding", board.members[*member].name)))
         }
         MemberEventToShow::Role { member } => {
             let member = &board.members[*member];
@@ -127,9 +127,9 @@ fn sentence(board: &ClusterView, news: &MemberEventToShow) -> Option<Timestamped
             match report.role.as_str() {
                 "leader" => {
                     let (era, pid) = (board.flavor.era(), member.pid().unwrap_or(0));
-                    Some(now(format!("{} leads {era} {} (pid {pid})", member.name, report.term)))
+                    Some(now(format!("{} is leader in {era} {} (pid {pid})", member.name, report.term)))
                 }
-                // Followers are not reported: they are clear from the leader. A candidacy is reported as a decision, with its reason.
+                // Followers are implied by the leader. A campaign is reported as a decision, with its reason.
                 _ => None,
             }
         }
@@ -139,16 +139,16 @@ fn sentence(board: &ClusterView, news: &MemberEventToShow) -> Option<Timestamped
 fn down(supervisor: &Supervisor, index: usize) -> String {
     let member = &supervisor.board.members[index];
     match &member.state {
-        ProcessState::Down { .. } if member.removed => format!("{} is removed, and has stopped", member.name),
-        ProcessState::Down { why, restart: Some(_) } => format!("{} is down ({why}); it is started again in 5 s", member.name),
+        ProcessState::Down { .. } if member.removed => format!("{} was removed and has stopped", member.name),
+        ProcessState::Down { why, restart: Some(_) } => format!("{} is down ({why}); restarting in 5 s", member.name),
         ProcessState::Down { why, restart: None } => {
-            format!("{} is down ({why}); this starts it again: {}", member.name, supervisor.by_hand(index))
+            format!("{} is down ({why}); restart it with: {}", member.name, supervisor.by_hand(index))
         }
         ProcessState::Running { .. } => format!("{} was down", member.name),
     }
 }
 
-/// JSON, for programs: one object per line.
+/// Machine-readable output: one JSON object per line.
 pub(super) struct JsonLines;
 
 /// The first JSON line.
@@ -157,10 +157,10 @@ struct ClusterReadyJson<'a> {
     ready: bool,
     leader: Option<&'a str>,
     members: Vec<MemberJson<'a>>,
-    /// Where a browser shows the cluster.
+    /// URL of the web UI.
     #[serde(skip_serializing_if = "Option::is_none")]
     page: Option<&'a str>,
-    /// What clients need, if the members speak TLS.
+    /// Client TLS files, if TLS is enabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     tls: Option<DevTlsFiles>,
 }
@@ -221,5 +221,5 @@ impl LineFormat for JsonLines {
 }
 
 fn line(object: &impl Serialize) -> String {
-    serde_json::to_string(object).expect("names and numbers are JSON")
+    serde_json::to_string(object).expect("serialize to JSON")
 }

@@ -1,4 +1,4 @@
-//! Links between members, cut and healed at a click. A member learns of it over its standard input, which nobody but its parent can write to: see
+//! Cuts and heals links between members. Commands are sent over a member's stdin, which only its parent can write to. See
 //! `server::cuts`.
 
 use super::board::ClusterView;
@@ -12,19 +12,18 @@ use tokio::sync::mpsc;
 /// The links that are cut, and the channels that send link commands to the members.
 #[derive(Default)]
 pub(super) struct LinkCutCommander {
-    /// Pairs of members by their places, the lower one first.
+    /// Pairs of member indexes, lower index first.
     cut: BTreeSet<[usize; 2]>,
-    /// To the processes that were started here.
+    /// Command channels to the spawned processes, by member index.
     orders: BTreeMap<usize, mpsc::UnboundedSender<String>>,
 }
 
 impl LinkCutCommander {
-    /// Whether the link between two members is cut.
     pub(super) fn is_cut(&self, one: usize, other: usize) -> bool {
         self.cut.contains(&pair(one, other))
     }
 
-    /// The addresses that a member must not reach from its start on.
+    /// Returns the space-separated addresses that a member must block from startup.
     pub(super) fn cut_for(&self, member: usize, planned: &[MemberPlan]) -> String {
         let others = planned.iter().enumerate().filter(|(other, _)| self.is_cut(member, *other));
         others.flat_map(|(_, other)| other.reached_at()).map(|address| address.to_string()).collect::<Vec<_>>().join(" ")
@@ -35,7 +34,7 @@ impl LinkCutCommander {
         let (orders, mut received) = mpsc::unbounded_channel::<String>();
         tokio::spawn(async move {
             while let Some(order) = received.recv().await {
-                // A process that is gone needs no orders.
+                // A write error means that the process has exited.
                 if input.write_all(order.as_bytes()).await.is_err() {
                     return;
                 }
@@ -72,9 +71,9 @@ impl Supervisor {
                 self.links.change(ends, cut, &self.planned);
                 let [one, other] = names;
                 if cut {
-                    format!("the link between {one} and {other} is cut: what they send to each other does not arrive")
+                    format!("link between {one} and {other} cut: messages are dropped in both directions")
                 } else {
-                    format!("the link between {one} and {other} is healed")
+                    format!("link between {one} and {other} healed")
                 }
             }
         };
@@ -82,14 +81,14 @@ impl Supervisor {
     }
 }
 
-/// The places of two members whose link can be cut.
+/// Resolves two member names to indexes and checks that their link can be cut.
 fn ends(board: &ClusterView, names: &[String; 2]) -> Result<[usize; 2], String> {
     let find = |name: &String| {
         let place = board.members.iter().position(|member| member.name == *name && !member.removed);
-        let place = place.ok_or_else(|| format!("nobody here is called {name}"))?;
+        let place = place.ok_or_else(|| format!("unknown member {name}"))?;
         match board.members[place].pid() {
             Some(_) if board.members[place].own_pid().is_none() => {
-                Err(format!("{name} was started by hand: only links between members that were started here can be cut"))
+                Err(format!("{name} was started manually: only links between members started by `quorate dev` can be cut"))
             }
             _ => Ok(place),
         }
@@ -109,8 +108,8 @@ mod tests {
         let mut board = ClusterView::new(ClusterKind::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
         let names = |one: &str, other: &str| [one.to_owned(), other.to_owned()];
         board.started(0, 101);
-        assert_eq!(ends(&board, &names("m3", "m1")), Ok([2, 0]), "one that is down may be cut off before it starts again");
-        assert!(ends(&board, &names("m1", "m4")).is_err_and(|why| why.contains("nobody here is called m4")));
+        assert_eq!(ends(&board, &names("m3", "m1")), Ok([2, 0]), "a member can be partitioned while it is down");
+        assert!(ends(&board, &names("m1", "m4")).is_err_and(|why| why.contains("unknown member m4")));
         assert!(ends(&board, &names("m1", "m1")).is_err_and(|why| why.contains("no link to itself")));
         board.members[1].removed = true;
         assert!(ends(&board, &names("m1", "m2")).is_err());

@@ -14,27 +14,27 @@ pub(super) enum MemberChangeResult {
 }
 
 impl Supervisor {
-    /// Adds a member to the cluster, which then starts.
+    /// Requests that a member be added. Its process is started once the request succeeds.
     pub(super) fn add_member(&mut self) {
         let Some(new) = self.may_change().then(|| plan::next(self.planned())).flatten() else { return };
         let (endpoints, tls, url) = (self.endpoints(), self.tls(), new.peer());
-        self.board.say(format!("{} is to join: the cluster is asked to add it", new.name));
+        self.board.say(format!("adding {} to the cluster", new.name));
         self.begin_change(move || MemberChangeResult::Added(new, add_member(endpoints, tls, url)));
     }
 
-    /// Removes the last member from the cluster, which then stops.
+    /// Requests the removal of the last member, which then exits.
     pub(super) fn remove_member(&mut self) {
         let present = self.board.members.iter().rposition(|member| !member.removed);
         let Some(last) = present.filter(|_| self.may_change()) else { return };
         let (endpoints, tls, name) = (self.endpoints(), self.tls(), self.board.members[last].name.clone());
         let missing = self.board.missing_beside(last);
-        self.board.say(format!("{name} is to go: the cluster is asked to remove it{missing}"));
+        self.board.say(format!("removing {name} from the cluster{missing}"));
         self.begin_change(move || MemberChangeResult::Removed(last, remove_member(endpoints, tls, name)));
     }
 
     fn may_change(&mut self) -> bool {
         if self.board.flavor == ClusterKind::Zookeeper {
-            self.board.say("the servers of an ensemble change with their configuration files, not at a key".to_owned());
+            self.board.say("cannot change ZooKeeper membership interactively; edit the configuration files instead".to_owned());
         }
         self.board.flavor == ClusterKind::Etcd && !self.changing
     }
@@ -47,14 +47,14 @@ impl Supervisor {
         });
     }
 
-    /// Carries out what the cluster has agreed to.
+    /// Handles the result of a membership change request.
     pub(super) fn changed(&mut self, change: MemberChangeResult) {
         self.changing = false;
         let done = match change {
-            MemberChangeResult::Added(_, Err(why)) => Err(format!("no member was added: {why}")),
+            MemberChangeResult::Added(_, Err(why)) => Err(format!("failed to add member: {why}")),
             // The member is already known to be removed, so the result of the request does not matter.
             MemberChangeResult::Removed(member, _) if self.board.members[member].removed => Ok(()),
-            MemberChangeResult::Removed(_, Err(why)) => Err(format!("no member was removed: {why}")),
+            MemberChangeResult::Removed(_, Err(why)) => Err(format!("failed to remove member: {why}")),
             MemberChangeResult::Added(new, Ok(())) => self.start_added(new),
             MemberChangeResult::Removed(member, Ok(())) => self.let_go(member),
         };
@@ -67,7 +67,7 @@ impl Supervisor {
     pub(super) fn let_go(&mut self, member: usize) -> Result<(), String> {
         let left = &mut self.board.members[member];
         left.removed = true;
-        let text = format!("{} is removed: the others go on without it, and it stops", left.name);
+        let text = format!("{} was removed from the cluster and will stop", left.name);
         if let ProcessState::Down { restart, .. } = &mut left.state {
             *restart = None;
         }
@@ -79,7 +79,7 @@ impl Supervisor {
         let mut members: Vec<MemberPlan> = self.present().cloned().collect();
         members.push(new.clone());
         plan::write_added(&new, &members)?;
-        self.board.say(format!("{} is added: it receives all data, and votes as soon as it has caught up", new.name));
+        self.board.say(format!("{} was added and will become a voter once it has caught up", new.name));
         self.board.join(&new.name, new.client(), new.peer());
         self.take_in(new)
     }
@@ -88,7 +88,7 @@ impl Supervisor {
         self.planned().iter().zip(&self.board.members).filter(|(_, member)| !member.removed).map(|(planned, _)| planned)
     }
 
-    /// Where clients write.
+    /// Returns the connection settings for client writes.
     pub(super) fn target(&self) -> TargetCluster {
         TargetCluster { flavor: self.board.flavor, endpoints: self.endpoints(), tls: self.tls() }
     }
@@ -98,7 +98,7 @@ impl Supervisor {
         certificates.map_or_else(TlsArgs::default, |certificates| certificates.files().into())
     }
 
-    /// Where the cluster is asked. Another cluster's member may have taken the port of one that is down.
+    /// Returns the client endpoints, excluding any whose port is now used by a member of another cluster.
     fn endpoints(&self) -> Vec<String> {
         let present = self.planned().iter().zip(&self.board.members).filter(|(_, member)| !member.removed && !member.stranger);
         present.map(|(planned, _)| planned.client()).collect()

@@ -1,13 +1,13 @@
-//! The cluster as a page in a browser, at an address of its own on this machine.
+//! The web UI, served on a separate loopback port.
 //!
 //! ```text
-//!   GET /         the page, its style and its modules, from the binary
-//!   GET /events   how the cluster is, again at each change (server-sent events)
+//!   GET /         HTML, CSS and JavaScript, embedded in the binary
+//!   GET /events   the cluster state, sent on every change (server-sent events)
 //!   POST /order   kill, cut, write, … ──▶ the supervisor
 //! ```
 //!
-//! Everybody on this machine may look. Orders need the key in the address that `quorate dev` prints: it stands behind `#`, so that no browser sends
-//! it anywhere by itself.
+//! Any local user can view the page. Commands require the access key from the URL that `quorate dev` prints. The key is in the
+//! URL fragment, which browsers never send automatically.
 
 mod feed;
 mod guard;
@@ -30,25 +30,25 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
-/// The longest order: a key and its value.
+/// Maximum size of a command, including the key and value to write.
 const ORDER_BYTES_MAX: usize = 64 << 10;
-/// Changes that follow each other more quickly are shown together.
+/// Minimum interval between updates. More frequent changes are coalesced.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// State shared by all connections to the page.
 struct PageHttpHandler {
     guard: PageAccess,
-    /// How the cluster is, as JSON.
+    /// The cluster state as JSON.
     view: watch::Receiver<Arc<str>>,
     orders: mpsc::UnboundedSender<SupervisorInput>,
 }
 
-/// Serves the page at a port that is free. Returns its address, with the key.
+/// Serves the web UI on an ephemeral port. Returns its URL, including the access key.
 pub(super) async fn open(
     view: watch::Receiver<Arc<str>>,
     orders: mpsc::UnboundedSender<SupervisorInput>,
 ) -> Result<String, String> {
-    let unserved = |error: std::io::Error| format!("there is no page for a browser: {error}");
+    let unserved = |error: std::io::Error| format!("cannot start the web UI: {error}");
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(unserved)?;
     let port = listener.local_addr().map_err(unserved)?.port();
     let guard = PageAccess::new(port)?;
@@ -60,19 +60,19 @@ pub(super) async fn open(
 impl web::HttpHandler for PageHttpHandler {
     async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         if !self.guard.is_addressed(request.headers()) {
-            return said(StatusCode::MISDIRECTED_REQUEST, "this page is at 127.0.0.1 and localhost only");
+            return said(StatusCode::MISDIRECTED_REQUEST, "invalid Host header: use 127.0.0.1 or localhost");
         }
         match (request.method(), request.uri().path()) {
             (&Method::GET, "/events") => self.events(),
             (&Method::GET, path) => match page::file(path.trim_start_matches('/')) {
                 Some(part) => whole(StatusCode::OK, part.kind, &part.text),
-                None => said(StatusCode::NOT_FOUND, "there is no such page"),
+                None => said(StatusCode::NOT_FOUND, "page not found"),
             },
             (&Method::POST, "/order") => match self.order(request).await {
                 Ok(()) => whole(StatusCode::NO_CONTENT, "text/plain", ""),
                 Err((status, why)) => said(status, &why),
             },
-            _ => said(StatusCode::METHOD_NOT_ALLOWED, "GET shows the page, and POST /order takes orders"),
+            _ => said(StatusCode::METHOD_NOT_ALLOWED, "method not allowed: use GET for the page or POST /order for commands"),
         }
     }
 }
@@ -83,14 +83,14 @@ impl PageHttpHandler {
         let bad = |why: String| (StatusCode::BAD_REQUEST, why);
         let body = Limited::new(request.into_body(), ORDER_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
         let order: PageCommand =
-            serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(format!("that is no order: {error}")))?;
+            serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(format!("invalid command: {error}")))?;
         self.orders.send(SupervisorInput::Ordered(order)).map_err(|_| (StatusCode::GONE, "the cluster is stopping".to_owned()))
     }
 
     fn events(&self) -> Response<Body> {
         let (sender, receiver) = mpsc::channel(1);
         let mut view = self.view.clone();
-        // The stored view dates from when a browser was last connected. Members are polled all the time, so a new one comes soon.
+        // The stored view is stale, because it is updated only while a browser is connected. The next status poll refreshes it.
         view.mark_unchanged();
         tokio::spawn(async move {
             loop {

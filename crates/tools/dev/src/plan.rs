@@ -1,12 +1,12 @@
-//! The plan of a dev cluster, and the checks that it can be started here.
+//! Dev cluster layout and preflight checks.
 //!
 //! ```text
 //!   quorate-dev/
-//!     cluster.json        how many members, and the first port: a cluster's shape cannot change under its data
-//!     m1/  m2/  m3/       the members' data
-//!     m1.yml …            the members' configuration; `quorate etcd --config-file` starts one by hand
-//!     m1.log …            the members' logs
-//!     tls/                with --tls: their certificates
+//!     cluster.json        member count and base port, which must match the existing data
+//!     m1/  m2/  m3/       data directories
+//!     m1.yml …            configuration files, usable with `quorate etcd --config-file`
+//!     m1.log …            log files
+//!     tls/                certificates, with --tls
 //! ```
 
 use super::flavor::ClusterKind;
@@ -19,40 +19,40 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-/// Ports from one member's client port to the next member's.
+/// Distance between the client ports of consecutive members.
 const STRIDE: u16 = 100;
 
-/// The plan for one member.
+/// A member's name, ports and paths.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct MemberPlan {
     pub(super) flavor: ClusterKind,
     pub(super) name: String,
-    /// From 1.
+    /// 1-based.
     pub(super) number: u16,
-    /// It receives everything and is never counted.
+    /// Observers replicate all data but do not count toward a quorum.
     pub(super) observer: bool,
-    /// It came to a cluster that ran already.
+    /// Whether the member was added to an existing cluster.
     pub(super) joins: bool,
     pub(super) client_port: u16,
     pub(super) data: PathBuf,
     pub(super) config: PathBuf,
     pub(super) log: PathBuf,
-    /// If it speaks TLS.
+    /// Set if TLS is enabled.
     pub(super) tls: Option<CertificateFolder>,
 }
 
 impl MemberPlan {
-    /// Where clients reach it, in the form that they want.
+    /// The client endpoint.
     pub(super) fn client(&self) -> String {
         self.flavor.address(self.client_port, self.tls.is_some())
     }
 
-    /// Where other members reach it.
+    /// The peer endpoint.
     pub(super) fn peer(&self) -> String {
         self.flavor.address(self.ports()[1], self.tls.is_some())
     }
 
-    /// Where other members connect to it, all of it.
+    /// All addresses that accept peer connections.
     pub(super) fn reached_at(&self) -> Vec<SocketAddr> {
         let ports = self.ports();
         let ports = match self.flavor {
@@ -62,13 +62,13 @@ impl MemberPlan {
         ports.iter().map(|&port| SocketAddr::from((Ipv4Addr::LOCALHOST, port))).collect()
     }
 
-    /// Where it says how it is.
+    /// Base URL of the status endpoint.
     pub(super) fn status(&self) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         format!("{scheme}://127.0.0.1:{}", self.client_port + self.flavor.status_port_offset())
     }
 
-    /// All ports that it listens on, the clients' first, then the peers'.
+    /// All listening ports, starting with the client port and then the peer ports.
     pub(super) fn ports(&self) -> Vec<u16> {
         self.flavor.peer_port_offsets().iter().fold(vec![self.client_port], |mut ports, offset| {
             ports.push(self.client_port + offset);
@@ -88,7 +88,7 @@ struct ClusterLayout {
     base_port: u16,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     tls: bool,
-    /// The numbers of members that came later, and of those that were removed.
+    /// Numbers of the members that were added and removed after bootstrap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     added: Vec<u16>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -111,7 +111,7 @@ impl ClusterLayout {
         }
     }
 
-    /// The same options, with the members that came and went since.
+    /// Copies the membership changes from a stored layout.
     fn with_changes_of(self, found: Option<ClusterLayout>) -> ClusterLayout {
         match found {
             Some(ClusterLayout { added, removed, .. }) => ClusterLayout { added, removed, ..self },
@@ -119,7 +119,7 @@ impl ClusterLayout {
         }
     }
 
-    /// The options that ask for it.
+    /// The command-line options that select this layout.
     fn options(&self) -> String {
         let observers = if self.observers > 0 { format!(" --observers {}", self.observers) } else { String::new() };
         let flavor = match self.flavor {
@@ -131,12 +131,11 @@ impl ClusterLayout {
     }
 }
 
-/// Where the cluster keeps its data.
 pub(super) fn folder(options: &args::DevArgs) -> PathBuf {
     options.dir.clone().unwrap_or_else(|| PathBuf::from(ClusterKind::of(options).folder()))
 }
 
-/// The members that were asked for. A sentence says what is wrong with the request.
+/// Plans the members for `options`. Fails if their ports are out of range.
 pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>, String> {
     let found = if options.fresh { None } else { found_shape(&folder(options)) };
     let ClusterLayout { flavor, members, observers, base_port, tls, added, removed } =
@@ -144,7 +143,7 @@ pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>, String> {
     let span = u32::from(members + observers - 1) * u32::from(STRIDE) + u32::from(flavor.highest_offset());
     if base_port == 0 || u32::from(base_port) + span > u32::from(u16::MAX) {
         return Err(format!(
-            "--base-port {base_port} leaves no room for {} members; expected 1 to {}",
+            "--base-port {base_port} is out of range for {} members; expected 1 to {}",
             members + observers,
             u32::from(u16::MAX) - span
         ));
@@ -169,7 +168,7 @@ pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>, String> {
     Ok(numbers.filter(|i| !removed.contains(&(i + 1))).map(member).collect())
 }
 
-/// The member that comes next, after those that there are or were. `None` if its ports would not fit.
+/// Plans a member numbered after all of `members`. Returns `None` if its ports are out of range.
 pub(super) fn next(members: &[MemberPlan]) -> Option<MemberPlan> {
     let last = members.iter().max_by_key(|member| member.number)?;
     let (number, dir) = (last.number + 1, last.data.parent()?);
@@ -190,13 +189,13 @@ pub(super) fn next(members: &[MemberPlan]) -> Option<MemberPlan> {
     })
 }
 
-/// Writes what a member needs that was added to a running cluster of `members`, itself among them.
+/// Writes the configuration of an added member and records it in the layout. `members` includes `new`.
 pub(super) fn write_added(new: &MemberPlan, members: &[MemberPlan]) -> Result<(), String> {
     write(&new.config, &new.flavor.configuration(new, members))?;
     note(new, |shape| shape.added.push(new.number))
 }
 
-/// The next `quorate dev` starts without it.
+/// Records a removal, so that the next `quorate dev` does not start the member.
 pub(super) fn note_removed(member: &MemberPlan) -> Result<(), String> {
     note(member, |shape| shape.removed.push(member.number))
 }
@@ -205,14 +204,14 @@ fn note(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -> Result<
     let dir = member.data.parent().unwrap_or(Path::new("."));
     let Some(mut shape) = found_shape(dir) else { return Ok(()) };
     change(&mut shape);
-    write(&dir.join("cluster.json"), &serde_json::to_string(&shape).expect("it is data"))
+    write(&dir.join("cluster.json"), &serde_json::to_string(&shape).expect("serialize layout"))
 }
 
-/// Makes the folder ready, or says in one sentence why the cluster cannot be started on it.
+/// Checks the ports and the cluster directory, then writes the configuration files.
 pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result<(), String> {
     for port in members.iter().flat_map(MemberPlan::ports) {
         if !becomes_free(port) {
-            return Err(format!("port {port} is taken by {}; stop it, or choose other ports with --base-port", holder(port)));
+            return Err(format!("port {port} is in use by {}; stop it, or choose other ports with --base-port", holder(port)));
         }
     }
     let dir = &folder(options);
@@ -220,14 +219,14 @@ pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result
     for data in member_folders(dir) {
         match contents(&data) {
             FolderContents::Others(name) if options.fresh => {
-                return Err(refuse(&data, &format!("something that Quorate did not write ({name})")));
+                return Err(refuse(&data, &format!("files not created by Quorate ({name})")));
             }
             FolderContents::Nothing | FolderContents::Others(_) | FolderContents::Ours => {}
             // Quorate uses ZooKeeper's file format, so the files suit this cluster no matter which server wrote them.
             FolderContents::Foreign(_) if shape.flavor == ClusterKind::Zookeeper && data.join("version-2").is_dir() => {}
             FolderContents::Foreign(_) if read_shape(dir)?.is_some_and(|found| found.flavor != shape.flavor) => {}
             FolderContents::Foreign(what) => return Err(refuse(&data, &what)),
-            FolderContents::Unreadable(why) => return Err(format!("{} cannot be read: {why}", data.display())),
+            FolderContents::Unreadable(why) => return Err(format!("cannot read {}: {why}", data.display())),
         }
     }
     let found = read_shape(dir)?;
@@ -237,19 +236,20 @@ pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result
         }
     } else if let Some(found) = found.filter(|found| *found != shape) {
         return Err(format!(
-            "{} holds a cluster of {}{} with --base-port {}; start that with {}, choose another --dir, or delete it with --fresh",
+            "{} contains a cluster of {}{} with --base-port {}; start it with {}, choose another --dir, or delete it with \
+             --fresh",
             dir.display(),
             found.members + found.observers,
             match (found.tls, shape.tls) {
-                (true, false) => ", which speaks TLS,",
-                (false, true) => ", which does not speak TLS,",
+                (true, false) => " (TLS enabled)",
+                (false, true) => " (TLS disabled)",
                 _ => "",
             },
             found.base_port,
             found.options()
         ));
     }
-    write(&dir.join("cluster.json"), &serde_json::to_string(&shape).expect("it is data"))?;
+    write(&dir.join("cluster.json"), &serde_json::to_string(&shape).expect("serialize layout"))?;
     if shape.tls {
         CertificateFolder::of(dir).prepare()?;
     }
@@ -260,35 +260,35 @@ pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result
     Ok(())
 }
 
-/// The shape of the cluster in `dir`, if it can be read.
+/// Returns the layout stored in `dir`, ignoring errors.
 fn found_shape(dir: &Path) -> Option<ClusterLayout> {
     serde_json::from_str(&fs::read_to_string(dir.join("cluster.json")).ok()?).ok()
 }
 
-/// The shape of the cluster in `dir`, `None` if there is none yet. Whatever else is in there is refused by name.
+/// Reads the layout stored in `dir`. Returns `None` if `dir` is empty or missing, and fails if it contains unrelated files.
 fn read_shape(dir: &Path) -> Result<Option<ClusterLayout>, String> {
     if let Ok(text) = fs::read_to_string(dir.join("cluster.json")) {
         return serde_json::from_str(&text)
             .map(Some)
-            .map_err(|error| format!("{} is damaged ({error}); choose another --dir", dir.join("cluster.json").display()));
+            .map_err(|error| format!("{} is corrupt ({error}); choose another --dir", dir.join("cluster.json").display()));
     }
     match contents(dir) {
         FolderContents::Nothing => {
             fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
             Ok(None)
         }
-        FolderContents::Ours => Err(refuse(dir, "one member's data, not a cluster of `quorate dev`")),
-        FolderContents::Others(name) => Err(refuse(dir, &format!("something that Quorate did not write ({name})"))),
+        FolderContents::Ours => Err(refuse(dir, "a single member's data, not a `quorate dev` cluster")),
+        FolderContents::Others(name) => Err(refuse(dir, &format!("files not created by Quorate ({name})"))),
         FolderContents::Foreign(what) => Err(refuse(dir, &what)),
-        FolderContents::Unreadable(why) => Err(format!("{} cannot be read: {why}", dir.display())),
+        FolderContents::Unreadable(why) => Err(format!("cannot read {}: {why}", dir.display())),
     }
 }
 
 fn refuse(folder: &Path, what: &str) -> String {
-    format!("{} holds {what}; choose another folder with --dir", folder.display())
+    format!("{} contains {what}; choose another directory with --dir", folder.display())
 }
 
-/// The members' folders that are there, also those of an earlier, larger cluster.
+/// Lists the existing member directories, including those left by an earlier, larger cluster.
 fn member_folders(dir: &Path) -> Vec<PathBuf> {
     let is_member = |name: &str| name.strip_prefix('m').is_some_and(|n| !n.is_empty() && n.chars().all(|c| c.is_ascii_digit()));
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();

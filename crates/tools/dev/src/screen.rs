@@ -1,4 +1,4 @@
-//! The cluster on a terminal: a live table, the latest decisions beneath, and what to try.
+//! Terminal UI: a live member table, recent events and example commands.
 
 use super::board::{Member, ProcessState};
 use super::flavor::ClusterKind;
@@ -11,21 +11,20 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// How often the table is drawn if nothing happens: for the seconds that count down.
+/// Redraw interval while idle, which keeps the restart countdown current.
 const REDRAW_EVERY: Duration = Duration::from_millis(250);
 
-/// The widths of all columns but the last, which takes the rest.
+/// Widths of all columns except the last, which fills the remaining space.
 const COLUMNS: [usize; 6] = [6, 8, 13, 5, 8, 14];
-/// The height of the box of hints.
 const HINTS: usize = 7;
 
-/// Shows the cluster until `stop` ends, or q or Ctrl-C is pressed.
+/// Runs the UI until `stop` completes or the user presses q or Ctrl-C.
 pub(super) async fn show(supervisor: &mut Supervisor, stop: &mut Pin<&mut impl Future<Output = ()>>) -> Result<(), String> {
-    let mut terminal = Terminal::take().map_err(|error| format!("cannot draw on this terminal: {error}"))?;
+    let mut terminal = Terminal::take().map_err(|error| format!("cannot initialize the terminal: {error}"))?;
     let mut keys = keys();
     loop {
         if let Err(error) = terminal.draw(|width, height| draw(supervisor, width, height)) {
-            break Err(format!("cannot draw on this terminal: {error}"));
+            break Err(format!("cannot write to the terminal: {error}"));
         }
         tokio::select! {
             () = stop.as_mut() => break Ok(()),
@@ -47,11 +46,11 @@ enum KeyAction {
     Restart(usize),
     Add,
     Remove,
-    /// Resized, say.
+    /// Any other event, such as a resize.
     Other,
 }
 
-/// Keys as they are pressed. The thread waits for the terminal and ends with the process.
+/// Reads key presses on a blocking thread, which runs until the process exits.
 fn keys() -> mpsc::UnboundedReceiver<KeyAction> {
     let (sender, receiver) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
@@ -81,7 +80,7 @@ fn draw(supervisor: &Supervisor, width: usize, height: usize) -> Vec<Line> {
     let story = height.saturating_sub(table + HINTS).max(3);
     let mut lines = boxed("quorate dev", members(supervisor), width, table);
     lines.extend(boxed("why", latest(supervisor, story - 2), width, story));
-    lines.extend(boxed("try, in another terminal", hints(supervisor), width, HINTS));
+    lines.extend(boxed("try in another terminal", hints(supervisor), width, HINTS));
     lines
 }
 
@@ -106,7 +105,7 @@ fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
     let endpoint = match &member.state {
         ProcessState::Running { .. } => member.client.clone(),
         ProcessState::Down { restart: Some(at), .. } => {
-            format!("again in {} s, or press {}", at.saturating_duration_since(Instant::now()).as_secs() + 1, index + 1)
+            format!("restart in {} s, or press {}", at.saturating_duration_since(Instant::now()).as_secs() + 1, index + 1)
         }
         ProcessState::Down { .. } if member.removed => "removed from the cluster".to_owned(),
         ProcessState::Down { restart: None, .. } => format!("press {} to start it", index + 1),
@@ -133,7 +132,7 @@ fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
     cells(texts, style)
 }
 
-/// The latest so many decisions.
+/// Returns the last `count` events.
 fn latest(supervisor: &Supervisor, count: usize) -> Vec<Line> {
     let story = &supervisor.board.story;
     story.iter().skip(story.len().saturating_sub(count)).map(|sentence| vec![plain(&sentence.text)]).collect()
@@ -151,10 +150,10 @@ fn hints(supervisor: &Supervisor) -> Vec<Line> {
         })
         .collect();
     let keys = match supervisor.board.flavor {
-        ClusterKind::Etcd => "a: add a member   r: remove one   q or Ctrl-C: end the cluster; its data stays",
-        ClusterKind::Zookeeper => "q or Ctrl-C ends the cluster; its data stays",
+        ClusterKind::Etcd => "a: add member   r: remove member   q or Ctrl-C: stop (data is kept)",
+        ClusterKind::Zookeeper => "q or Ctrl-C: stop (data is kept)",
     };
-    lines.extend(supervisor.page.as_ref().map(|page| vec![page.clone().bold(), plain("  the same in a browser").dim()]));
+    lines.extend(supervisor.page.as_ref().map(|page| vec![page.clone().bold(), plain("  web UI").dim()]));
     lines.push(vec![plain(keys).dim()]);
     lines
 }

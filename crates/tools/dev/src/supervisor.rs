@@ -1,4 +1,4 @@
-//! Starts the members, watches them, and starts again those that died.
+//! Spawns and monitors the member processes, and restarts those that exit.
 
 use super::board::{ClusterView, MemberEventToShow, ProcessState};
 use super::commands::PageCommand;
@@ -21,28 +21,28 @@ use std::time::{Duration, Instant};
 use tokio::process::Command;
 use tokio::sync::mpsc;
 
-/// How often members are asked how they are.
+/// Interval between status polls.
 const ASK_EVERY: Duration = Duration::from_millis(50);
-/// How long a member may take to say so before it counts as silent.
+/// Timeout for a status poll, after which the member is considered unresponsive.
 const PATIENCE: Duration = Duration::from_millis(700);
-/// How long a dead member stays dead.
+/// Delay before an exited member is restarted.
 const RESTART_AFTER: Duration = Duration::from_secs(5);
-/// How long members may take to stop.
+/// Timeout for members to exit after a signal.
 const STOP_WITHIN: Duration = Duration::from_millis(1500);
 
 /// An event that the supervisor handles.
 pub(super) enum SupervisorInput {
-    /// It was asked.
+    /// A status poll completed.
     Asked(usize, Option<MemberReport>),
-    /// Its process ended.
+    /// A member's process exited.
     Ended(usize, ExitStatus),
-    /// The cluster has answered to a change of its members.
+    /// A membership change request completed.
     Changed(MemberChangeResult),
     /// The user sent a command.
     Ordered(PageCommand),
-    /// A write of ours has begun, at this time.
+    /// A write started at this Unix time, in milliseconds.
     Writes(u64),
-    /// A write of ours has ended. The flag says whether to show it in the event list.
+    /// A write finished. If the flag is set, it is added to the event log.
     Wrote(FinishedWrite, bool),
 }
 
@@ -51,9 +51,9 @@ pub(super) enum SupervisorInput {
 pub(super) enum SupervisorEvent {
     /// Changes found in the members' reports.
     News(Vec<MemberEventToShow>),
-    /// A member's process ended.
+    /// A member's process exited.
     Down(usize),
-    /// A member's process was started again.
+    /// A member's process was restarted.
     Restarted(usize),
 }
 
@@ -66,15 +66,13 @@ pub(super) struct Supervisor {
     pub(super) sender: mpsc::UnboundedSender<SupervisorInput>,
     asker: StatusClient,
     stopping: bool,
-    /// The cluster was asked for a change of its members, and has not answered.
+    /// A membership change request is in flight.
     pub(super) changing: bool,
-    /// Which links are cut.
     pub(super) links: LinkCutCommander,
-    /// What the page shows.
     pub(super) feed: ClusterViewPublisher,
-    /// Where it is.
+    /// URL of the web UI.
     pub(super) page: Option<String>,
-    /// Writes that go on by themselves.
+    /// Set while continuous writes are enabled.
     pub(super) steady: Option<BackgroundWriterHandle>,
 }
 
@@ -105,26 +103,26 @@ impl Supervisor {
         Ok(supervisor)
     }
 
-    /// Starts one more member, which the board knows already.
+    /// Starts an added member, which must already be in the cluster view.
     pub(super) fn take_in(&mut self, new: MemberPlan) -> Result<(), String> {
         self.planned.push(new);
         self.begin(self.planned.len() - 1)
     }
 
-    /// Starts a member, and asks it from now on how it is.
+    /// Spawns a member and starts polling its status.
     fn begin(&mut self, member: usize) -> Result<(), String> {
         self.spawn(member)?;
         tokio::spawn(watch(self.asker.clone(), member, self.planned[member].status(), self.sender.clone()));
         Ok(())
     }
 
-    /// Starts one member's process. It dies with this one.
+    /// Spawns a member's process, which is killed when the supervisor exits.
     pub(super) fn spawn(&mut self, member: usize) -> Result<(), String> {
         let planned = &self.planned[member];
         let log = File::options().create(true).append(true).open(&planned.log);
         let log = log.map_err(|error| format!("cannot write {}: {error}", planned.log.display()))?;
         let mut command = leashed(&this_program(), planned.flavor.arguments(planned));
-        // A variable that is meant for a real member must not reach these.
+        // Dev members must not inherit `ETCD_*` variables intended for a real deployment.
         let variables = std::env::vars_os().map(|(name, _)| name).filter(|name| name.to_string_lossy().starts_with("ETCD_"));
         for variable in variables.collect::<Vec<_>>() {
             command.env_remove(variable);
@@ -135,7 +133,7 @@ impl Supervisor {
             .kill_on_drop(true)
             .spawn()
             .map_err(|error| format!("cannot start {}: {error}", planned.name))?;
-        let pid = child.id().ok_or_else(|| format!("{} ended at once", planned.name))?;
+        let pid = child.id().ok_or_else(|| format!("{} exited immediately", planned.name))?;
         self.board.started(member, pid);
         if let Some(input) = child.stdin.take() {
             self.links.started(member, input);
@@ -149,7 +147,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Waits for the next thing that is worth telling.
+    /// Waits for the next event to display.
     pub(super) async fn next(&mut self) -> SupervisorEvent {
         loop {
             let told = self.step().await;
@@ -160,7 +158,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits until something happens, and sees to it. `None`: it is not worth telling.
+    /// Handles one input or scheduled restart. Returns `None` if there is nothing to display.
     async fn step(&mut self) -> Option<SupervisorEvent> {
         let due = self.due();
         let wait = due.map_or(Duration::from_secs(3600), |(_, at)| at.saturating_duration_since(Instant::now()));
@@ -171,7 +169,7 @@ impl Supervisor {
                 return (!news.is_empty()).then_some(SupervisorEvent::News(news));
             }
             (Ok(Some(SupervisorInput::Ended(member, status))), _) => {
-                // The member may learn of its removal before the cluster answers us, or another client requested the removal.
+                // The member may exit before the removal request returns, or another client may have removed it.
                 let is_removed = status.success() && self.last_words(member).contains(&FatalError::Removed.to_string());
                 if is_removed
                     && !self.board.members[member].removed
@@ -203,14 +201,14 @@ impl Supervisor {
                 if self.spawn(member).is_ok() {
                     return Some(SupervisorEvent::Restarted(member));
                 }
-                self.board.ended(member, "cannot be started".to_owned(), Some(Instant::now() + RESTART_AFTER));
+                self.board.ended(member, "failed to start".to_owned(), Some(Instant::now() + RESTART_AFTER));
             }
             (Err(_) | Ok(None), _) => {}
         }
         None
     }
 
-    /// The dead member that is to be started next.
+    /// Returns the member and time of the earliest scheduled restart.
     fn due(&self) -> Option<(usize, Instant)> {
         let restarts = self.board.members.iter().enumerate().filter_map(|(index, member)| match member.state {
             ProcessState::Down { restart: Some(at), .. } => Some((index, at)),
@@ -219,14 +217,13 @@ impl Supervisor {
         restarts.min_by_key(|(_, at)| *at)
     }
 
-    /// Why a member ended: the last thing that it said in its log.
+    /// Returns the last message in a member's log, which explains why it exited.
     pub(super) fn last_words(&self, member: usize) -> String {
         let log = fs::read_to_string(&self.planned[member].log).unwrap_or_default();
         let words = log.lines().rev().find(|line| !line.trim().is_empty()).map(words);
         words.unwrap_or_else(|| format!("see {}", self.planned[member].log.display()))
     }
 
-    /// The command that starts a member by hand.
     pub(super) fn by_hand(&self, member: usize) -> String {
         let planned = &self.planned[member];
         let words = planned.flavor.arguments(planned);
@@ -237,8 +234,7 @@ impl Supervisor {
         &self.planned
     }
 
-    /// Ends every member: with a request that can be heard, then with a signal that cannot be refused. What is acknowledged is on
-    /// disk either way.
+    /// Stops all members with SIGTERM, then SIGKILL. Acknowledged writes are durable either way.
     pub(super) async fn stop(mut self) {
         self.stopping = true;
         self.steady = None;
@@ -247,16 +243,16 @@ impl Supervisor {
                 send(pid, signal);
             }
         };
-        // A member that hangs must wake up to hear the next one.
+        // A paused member must be resumed to handle SIGTERM.
         signal(&self.board, Signal::CONT);
         signal(&self.board, Signal::TERM);
-        // The last one would hand leadership over, and has nobody to hand it to.
+        // Do not wait for the last member: it would try to transfer leadership with no peer left.
         self.until_only(1).await;
         signal(&self.board, Signal::KILL);
         self.until_only(0).await;
     }
 
-    /// Waits, within bounds, until no more than `count` members run.
+    /// Waits up to `STOP_TIMEOUT` until at most `count` members are running.
     async fn until_only(&mut self, count: usize) {
         let deadline = Instant::now() + STOP_WITHIN;
         while self.board.members.iter().filter(|member| member.own_pid().is_some()).count() > count {
@@ -289,12 +285,12 @@ async fn watch(asker: StatusClient, member: usize, url: String, sender: mpsc::Un
 fn how_it_ended(status: ExitStatus) -> String {
     match (status.signal(), status.code()) {
         (Some(signal), _) => format!("killed by signal {signal}"),
-        (None, Some(code)) => format!("ended with code {code}"),
+        (None, Some(code)) => format!("exited with code {code}"),
         (None, None) => "ended".to_owned(),
     }
 }
 
-/// A line of a member's log, without what is around the sentence.
+/// Extracts the message from a JSON or plain-text log line.
 fn words(line: &str) -> String {
     match serde_json::from_str::<serde_json::Value>(line) {
         Ok(line) if line["msg"].is_string() => {
@@ -318,6 +314,6 @@ mod tests {
     #[test]
     fn an_end_is_told_in_words() {
         assert_eq!(how_it_ended(ExitStatus::from_raw(9)), "killed by signal 9");
-        assert_eq!(how_it_ended(ExitStatus::from_raw(256)), "ended with code 1");
+        assert_eq!(how_it_ended(ExitStatus::from_raw(256)), "exited with code 1");
     }
 }

@@ -1,4 +1,4 @@
-//! Boxes of text that fill a terminal.
+//! Full-screen terminal rendering of text boxes.
 
 use crossterm::cursor::{Hide, MoveTo, Show};
 use crossterm::style::{ContentStyle, PrintStyledContent, StyledContent};
@@ -7,12 +7,12 @@ use crossterm::{execute, queue};
 use std::io::{self, Write, stdout};
 use unicode_width::UnicodeWidthChar;
 
-/// Pieces of text, each in its style.
+/// A line of styled spans.
 pub(super) type Line = Vec<StyledContent<String>>;
 
-/// The terminal, with keys read as they are pressed. Dropping it gives the terminal back as it was.
+/// The terminal in raw mode. Its previous state is restored on drop.
 pub(super) struct Terminal {
-    /// What is on it, and its size then.
+    /// The last lines drawn and the terminal size at that time.
     shown: (Vec<Line>, (u16, u16)),
 }
 
@@ -24,7 +24,7 @@ impl Terminal {
         Ok(terminal)
     }
 
-    /// Shows the lines that `lines` makes for a width and a height. Only those that have changed are written, so that people can select text.
+    /// Draws `lines(width, height)`. Only changed lines are rewritten, so that text selection keeps working.
     pub(super) fn draw(&mut self, lines: impl FnOnce(usize, usize) -> Vec<Line>) -> io::Result<()> {
         let size @ (width, height) = terminal::size()?;
         let mut out = Vec::new();
@@ -50,7 +50,7 @@ impl Drop for Terminal {
     }
 }
 
-/// A box of exactly this size around lines. What has no room is cut off.
+/// Frames `lines` in a box of exactly the given size, truncating any overflow.
 pub(super) fn boxed(title: &str, lines: Vec<Line>, width: usize, height: usize) -> Vec<Line> {
     let inner = width.saturating_sub(2);
     let framed =
@@ -63,7 +63,7 @@ pub(super) fn boxed(title: &str, lines: Vec<Line>, width: usize, height: usize) 
     all
 }
 
-/// A line of exactly this width, without characters that a terminal would obey.
+/// Pads or truncates a line to `width` columns and strips control characters.
 pub(super) fn fit(line: Line, width: usize, filler: char) -> Line {
     let (mut fitted, mut used) = (Line::new(), 0);
     'line: for piece in line {

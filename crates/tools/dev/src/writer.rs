@@ -1,4 +1,4 @@
-//! Writes to the cluster as a client does, to see how long it waits.
+//! Issues client writes and measures their latency.
 
 use super::board::wall_ms;
 use super::flavor::ClusterKind;
@@ -10,9 +10,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
 
-/// The pause between two writes of many.
+/// Delay between continuous writes.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The key, and the node, that is written.
+/// The etcd key and the znode to write.
 const KEY: &str = "greeting";
 const NODE: &str = "/greeting";
 
@@ -24,14 +24,13 @@ pub(super) struct TargetCluster {
     pub(super) tls: etcd_client::TlsArgs,
 }
 
-/// A write that has ended.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub(super) struct FinishedWrite {
-    /// When it began, in milliseconds since 1970.
+    /// Start of the write, as Unix time in milliseconds.
     pub(super) at: u64,
-    /// So many milliseconds the client waited.
+    /// Latency in milliseconds.
     took: u64,
-    /// Why it failed.
+    /// The error message, if the write failed.
     failed: Option<String>,
 }
 
@@ -44,15 +43,15 @@ impl Drop for BackgroundWriterHandle {
     }
 }
 
-/// Writes once, beside everything else.
+/// Performs one write on a background thread.
 pub(super) fn write_once(target: TargetCluster, text: String, told: UnboundedSender<SupervisorInput>) {
     thread::spawn(move || {
-        // Nobody hears it when the cluster is stopping.
+        // The receiver is dropped during shutdown.
         let _ = told.send(SupervisorInput::Wrote(write(&target, &text, &told), true));
     });
 }
 
-/// Writes again and again.
+/// Writes continuously until the returned handle is dropped.
 pub(super) fn write_steadily(target: TargetCluster, told: UnboundedSender<SupervisorInput>) -> BackgroundWriterHandle {
     let is_over = Arc::new(AtomicBool::new(false));
     let ends = is_over.clone();
@@ -80,11 +79,11 @@ fn write(target: &TargetCluster, text: &str, told: &UnboundedSender<SupervisorIn
 }
 
 impl FinishedWrite {
-    /// What is said of it.
+    /// Formats the write for the event log.
     pub(super) fn sentence(&self) -> String {
         match &self.failed {
-            None => format!("a client wrote {KEY}, which took {} ms", self.took),
-            Some(why) => format!("a client could not write {KEY} within {} ms: {}", self.took, why.replace('\n', "; ")),
+            None => format!("client wrote {KEY} in {} ms", self.took),
+            Some(why) => format!("client write of {KEY} failed after {} ms: {}", self.took, why.replace('\n', "; ")),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The data for the page: the members' current state, and the leaders and write delays of the last minutes.
+//! Data for the web UI: current member state, recent leaders and recent write latencies.
 
 use super::super::board::{ClusterView, Member, ProcessState, wall_ms};
 use super::super::flavor::ClusterKind;
@@ -11,19 +11,19 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::watch;
 
-/// So much is kept for those who open the page later.
+/// Retention of the write history, for browsers that connect later.
 const KEPT_MS: u64 = 120_000;
 
-/// Tells the page how the cluster is.
+/// Publishes the cluster state to the web UI.
 pub(in super::super) struct ClusterViewPublisher {
     view: watch::Sender<Arc<str>>,
     reigns: LeaderHistory,
     writes: VecDeque<FinishedWrite>,
-    /// When those began that have not ended.
+    /// Start times of in-flight writes.
     waiting: Vec<u64>,
-    /// Whether writes go on by themselves.
+    /// Whether continuous writes are enabled.
     pub(in super::super) writes_steadily: bool,
-    /// The ids of the processes that were paused.
+    /// PIDs of paused processes.
     pub(in super::super) paused: BTreeSet<u32>,
 }
 
@@ -54,12 +54,10 @@ impl ClusterViewPublisher {
         self.view.subscribe()
     }
 
-    /// A write has begun.
     pub(in super::super) fn writes(&mut self, at: u64) {
         self.waiting.push(at);
     }
 
-    /// A write has ended.
     pub(in super::super) fn wrote(&mut self, wrote: FinishedWrite) {
         if let Some(place) = self.waiting.iter().position(|&at| at == wrote.at) {
             self.waiting.remove(place);
@@ -67,7 +65,7 @@ impl ClusterViewPublisher {
         self.writes.push_back(wrote);
     }
 
-    /// Something may have changed.
+    /// Updates the history, and publishes a new view if a browser is connected.
     pub(in super::super) fn update(&mut self, board: &ClusterView, links: &LinkCutCommander) {
         let now = wall_ms();
         self.paused.retain(|&paused| board.members.iter().any(|member| member.pid() == Some(paused)));
@@ -76,7 +74,7 @@ impl ClusterViewPublisher {
         while self.writes.front().is_some_and(|write| write.at + KEPT_MS < now) {
             self.writes.pop_front();
         }
-        // The server of the page holds one end itself. Nobody else: nobody looks.
+        // The HTTP handler always holds one receiver, and each connected browser adds another.
         if self.view.receiver_count() < 2 {
             return;
         }
@@ -103,7 +101,7 @@ impl ClusterViewPublisher {
             writes_steadily: self.writes_steadily,
             members_change: board.flavor == ClusterKind::Etcd,
         };
-        let view: Arc<str> = serde_json::to_string(&view).expect("names and numbers are JSON").into();
+        let view: Arc<str> = serde_json::to_string(&view).expect("serialize to JSON").into();
         self.view.send_replace(view);
     }
 
@@ -143,7 +141,7 @@ impl ClusterViewPublisher {
     }
 }
 
-/// What stands between each two members, as far as either says so.
+/// Returns the link state for each pair of members, merged from the reports of both ends.
 fn show_links(board: &ClusterView, links: &LinkCutCommander) -> Vec<Link> {
     let present: Vec<(usize, &Member)> = board.members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
     let mut shown = Vec::new();

@@ -5,7 +5,7 @@ use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom, SystemRandom};
 use runtime::web;
 
-/// The header in which the page shows the key.
+/// The request header that carries the access key.
 const KEY: &str = "x-quorate-key";
 
 /// The page's port, and the access key of this run.
@@ -17,31 +17,31 @@ pub(super) struct PageAccess {
 impl PageAccess {
     pub(super) fn new(port: u16) -> Result<PageAccess, String> {
         let mut bytes = [0; 16];
-        SystemRandom::new().fill(&mut bytes).map_err(|_| "this machine gives no random numbers".to_owned())?;
+        SystemRandom::new().fill(&mut bytes).map_err(|_| "cannot generate an access key: the system random number generator failed".to_owned())?;
         Ok(PageAccess { port, key: bytes.iter().map(|byte| format!("{byte:02x}")).collect() })
     }
 
-    /// What a browser is given.
+    /// Returns the page URL, including the access key.
     pub(super) fn address(&self) -> String {
         format!("http://127.0.0.1:{}/#{}", self.port, self.key)
     }
 
-    /// Whether a request means this page. A stranger's page can make a browser come here under the stranger's name.
+    /// Checks the Host header. With DNS rebinding, a malicious site can direct a browser here under its own host name.
     pub(super) fn is_addressed(&self, headers: &HeaderMap) -> bool {
         web::is_addressed(self.port, headers)
     }
 
-    /// Refuses orders that come from another origin or that lack the key.
+    /// Rejects commands that are cross-origin or lack the access key.
     pub(super) fn check_order(&self, headers: &HeaderMap) -> Result<(), &'static str> {
         if !web::is_own_origin(self.port, headers) {
-            return Err("orders are taken from this page only");
+            return Err("cross-origin commands are not allowed");
         }
         let shown = headers.get(KEY).map_or(&[][..], |key| key.as_bytes());
-        // Digests differ at once or not at all, whatever was guessed rightly.
+        // Compare digests so that timing does not reveal a correct prefix of the key.
         if digest(&SHA256, shown).as_ref() == digest(&SHA256, self.key.as_bytes()).as_ref() {
             Ok(())
         } else {
-            Err("orders need the key of this start: open the whole address that `quorate dev` shows")
+            Err("missing or invalid access key: open the full URL printed by `quorate dev`")
         }
     }
 }
@@ -51,12 +51,12 @@ mod tests {
     use super::*;
 
     fn headers(headers: &[(&'static str, &str)]) -> HeaderMap {
-        headers.iter().map(|(name, value)| (name.parse().expect("a name"), value.parse().expect("a value"))).collect()
+        headers.iter().map(|(name, value)| (name.parse().expect("valid header name"), value.parse().expect("valid header value"))).collect()
     }
 
     #[test]
     fn only_this_page_with_its_key_gives_orders() {
-        let guard = PageAccess::new(2378).expect("random numbers");
+        let guard = PageAccess::new(2378).expect("generate access key");
         let key = guard.key.as_str();
         assert_eq!(key.len(), 32);
         assert!(guard.is_addressed(&headers(&[("host", "localhost:2378")])));
@@ -64,7 +64,7 @@ mod tests {
             assert!(!guard.is_addressed(&headers(&[("host", stranger)])), "{stranger}");
         }
         assert_eq!(guard.check_order(&headers(&[("origin", "http://127.0.0.1:2378"), (KEY, key)])), Ok(()));
-        assert_eq!(guard.check_order(&headers(&[(KEY, key)])), Ok(()), "a program has no origin");
+        assert_eq!(guard.check_order(&headers(&[(KEY, key)])), Ok(()), "non-browser clients send no Origin header");
         for refused in
             [&[(KEY, "0")][..], &[], &[("origin", "http://evil.example"), (KEY, key)], &[("origin", "null"), (KEY, key)]]
         {

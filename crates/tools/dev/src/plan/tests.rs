@@ -8,7 +8,7 @@ fn options(line: &str) -> args::DevArgs {
     DevArgs::parse_from(["dev"].into_iter().chain(line.split_whitespace()))
 }
 
-/// A missing directory within a temporary one, and a base port with room for two members of either kind.
+/// Returns a temp dir, a nonexistent path inside it, and a base port with free ports for two members of either kind.
 fn somewhere() -> (tempfile::TempDir, PathBuf, u16) {
     // Below the ephemeral ports and those of all other tests.
     static NEXT: AtomicU16 = AtomicU16::new(7100);
@@ -16,48 +16,48 @@ fn somewhere() -> (tempfile::TempDir, PathBuf, u16) {
         let members = ["", "--zookeeper"].map(|kind| plan(&options(&format!("{kind} --members 2 --base-port {base}"))).unwrap());
         members.iter().flatten().flat_map(MemberPlan::ports).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok())
     };
-    let root = tempfile::tempdir().expect("the temporary folder can be written");
+    let root = tempfile::tempdir().expect("create temp dir");
     let dir = root.path().join("dev");
-    (root, dir, std::iter::repeat_with(|| NEXT.fetch_add(2, Ordering::Relaxed)).find(is_free).expect("free ports"))
+    (root, dir, std::iter::repeat_with(|| NEXT.fetch_add(2, Ordering::Relaxed)).find(is_free).expect("find free ports"))
 }
 
 #[test]
 fn the_default_is_three_members_on_etcds_ports() {
-    let members = plan(&options("")).expect("it fits");
+    let members = plan(&options("")).expect("valid plan");
     let ports: Vec<_> = members.iter().map(|member| (member.name.as_str(), member.ports())).collect();
     assert_eq!(ports, [("m1", vec![2379, 2380]), ("m2", vec![2479, 2480]), ("m3", vec![2579, 2580])]);
 }
 
 #[test]
 fn ports_that_do_not_fit_are_refused() {
-    let sentence = plan(&options("--base-port 65500 --members 2")).expect_err("65600 is no port");
+    let sentence = plan(&options("--base-port 65500 --members 2")).expect_err("port 65600 is out of range");
     assert!(sentence.contains("expected 1 to 65434"), "{sentence}");
     assert!(plan(&options("--base-port 65434 --members 2")).is_ok());
 }
 
 #[test]
 fn a_taken_port_names_its_holder() {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-    let port = listener.local_addr().expect("it is bound").port();
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("bind listener");
+    let port = listener.local_addr().expect("local address").port();
     let (_root, dir, _) = somewhere();
     let options = options(&format!("--members 1 --base-port {} --dir {}", port.min(65_434), dir.display()));
-    let sentence = prepare(&options, &plan(&options).expect("it fits")).expect_err("the port is taken");
+    let sentence = prepare(&options, &plan(&options).expect("valid plan")).expect_err("port is in use");
     assert!(
-        sentence.contains(&format!("port {port} is taken by")) && sentence.contains(&std::process::id().to_string()),
+        sentence.contains(&format!("port {port} is in use by")) && sentence.contains(&std::process::id().to_string()),
         "{sentence}"
     );
-    assert!(!dir.exists(), "nothing was written");
+    assert!(!dir.exists(), "directory should not be created");
 }
 
 #[test]
 fn a_foreign_folder_is_refused_by_name_and_left_alone() {
     let (_root, dir, port) = somewhere();
-    fs::create_dir_all(dir.join("member/wal")).expect("the temporary folder can be written");
+    fs::create_dir_all(dir.join("member/wal")).expect("create WAL dir");
     fs::create_dir(dir.join("member/snap")).and_then(|()| fs::write(dir.join("member/snap/db"), "")).unwrap();
     for fresh in ["", "--fresh"] {
         let options = options(&format!("--members 1 --base-port {port} --dir {} {fresh}", dir.display()));
-        let sentence = prepare(&options, &plan(&options).expect("it fits")).expect_err("it is a Go etcd's");
-        assert!(sentence.contains("holds a Go etcd's data (member)"), "{sentence}");
+        let sentence = prepare(&options, &plan(&options).expect("valid plan")).expect_err("directory belongs to Go etcd");
+        assert!(sentence.contains("contains a Go etcd's data (member)"), "{sentence}");
         assert!(dir.join("member/wal").exists());
     }
 }
@@ -68,20 +68,20 @@ fn a_cluster_keeps_its_shape_until_it_is_started_afresh() {
     let line = |members: u16| format!("--members {members} --base-port {port} --dir {}", dir.display());
     let prepare = |line: &str| {
         let options = options(line);
-        prepare(&options, &plan(&options).expect("it fits"))
+        prepare(&options, &plan(&options).expect("valid plan"))
     };
-    prepare(&line(1)).expect("a new folder");
-    fs::create_dir_all(dir.join("m1/log")).expect("the temporary folder can be written");
-    prepare(&line(1)).expect("the same again");
-    let sentence = prepare(&line(2)).expect_err("it is a cluster of one");
-    assert!(sentence.contains("holds a cluster of 1"), "{sentence}");
-    prepare(&format!("{} --fresh", line(2))).expect("afresh");
+    prepare(&line(1)).expect("prepare new directory");
+    fs::create_dir_all(dir.join("m1/log")).expect("create log dir");
+    prepare(&line(1)).expect("prepare with unchanged layout");
+    let sentence = prepare(&line(2)).expect_err("member count differs");
+    assert!(sentence.contains("contains a cluster of 1"), "{sentence}");
+    prepare(&format!("{} --fresh", line(2))).expect("prepare with --fresh");
     assert!(!dir.join("m1").exists() && dir.join("m2.yml").exists());
 }
 
 #[test]
 fn a_member_can_be_started_by_hand_from_its_file() {
-    let members = plan(&options("--members 2")).expect("it fits");
+    let members = plan(&options("--members 2")).expect("valid plan");
     let text = ClusterKind::Etcd.configuration(&members[1], &members);
     assert!(text.contains("initial-cluster: m1=http://127.0.0.1:2380,m2=http://127.0.0.1:2480\n"), "{text}");
     assert!(text.contains("data-dir: \"quorate-dev/m2\"\n"), "{text}");
@@ -91,16 +91,16 @@ fn a_member_can_be_started_by_hand_from_its_file() {
 fn a_cluster_with_tls_has_certificates_in_its_folder() {
     let (_root, dir, port) = somewhere();
     let options = options(&format!("--tls --members 1 --base-port {} --dir {}", port.min(65_434), dir.display()));
-    let members = plan(&options).expect("it fits");
-    prepare(&options, &members).expect("a new folder");
-    let text = fs::read_to_string(dir.join("m1.yml")).expect("it was written");
+    let members = plan(&options).expect("valid plan");
+    prepare(&options, &members).expect("prepare new directory");
+    let text = fs::read_to_string(dir.join("m1.yml")).expect("read m1.yml");
     assert!(text.contains("client-cert-auth: true") && text.contains("listen-peer-urls: https://127.0.0.1:"), "{text}");
-    CertificateFolder::connector(members[0].tls.as_ref()).expect("what was written can be read");
+    CertificateFolder::connector(members[0].tls.as_ref()).expect("load generated certificates");
 }
 
 #[test]
 fn an_ensemble_has_zookeepers_ports_and_its_observers_come_last() {
-    let members = plan(&options("--zookeeper --observers 1")).expect("it fits");
+    let members = plan(&options("--zookeeper --observers 1")).expect("valid plan");
     let ports: Vec<_> = members.iter().map(|member| (member.ports(), member.observer)).collect();
     assert_eq!(ports[0], (vec![2181, 2888, 3888, 2182], false));
     assert_eq!(ports[2], (vec![2381, 3088, 4088, 2382], false));
@@ -116,8 +116,8 @@ fn a_folder_of_the_other_kind_is_refused_by_its_shape() {
     let (_root, dir, port) = somewhere();
     let line = format!("--members 1 --base-port {port} --dir {}", dir.display());
     let etcd = options(&line);
-    prepare(&etcd, &plan(&etcd).expect("it fits")).expect("a new folder");
+    prepare(&etcd, &plan(&etcd).expect("valid plan")).expect("prepare new directory");
     let zookeeper = options(&format!("--zookeeper {line}"));
-    let sentence = prepare(&zookeeper, &plan(&zookeeper).expect("it fits")).expect_err("it is an etcd cluster's");
-    assert!(sentence.contains("holds a cluster of 1"), "{sentence}");
+    let sentence = prepare(&zookeeper, &plan(&zookeeper).expect("valid plan")).expect_err("directory belongs to an etcd cluster");
+    assert!(sentence.contains("contains a cluster of 1"), "{sentence}");
 }
