@@ -7,45 +7,45 @@ use std::time::Duration;
 
 #[derive(Parser, Clone, Debug)]
 pub struct LabArgs {
-    /// Where the page is; 0 takes any that is free [default: 2300, or one that is free]
+    /// Port of the web UI; 0 selects a free port [default: 2300, or a free port]
     #[arg(long)]
     pub(crate) port: Option<u16>,
 }
 
 #[derive(Parser, Clone, Debug)]
 pub struct SimArgs {
-    /// Which protocol: raft or zab [default: raft]
+    /// Consensus protocol: raft or zab [default: raft]
     #[arg(long)]
     pub(crate) protocol: Option<String>,
-    /// What runs above it: map (a small map), etcd (raft; etcd's own keyspace in its data file, leases, watches and bytes), or zookeeper
-    /// (zab; ZooKeeper's own tree, sessions and bytes)
+    /// State machine: map (a small key-value map), etcd (on raft; the real keyspace, data file, leases, watches and encoding), or
+    /// zookeeper (on zab; the real data tree, sessions and encoding)
     #[arg(long, default_value = "map", value_parser = ["map", "etcd", "zookeeper"])]
     pub(crate) stack: String,
-    /// Many seeds: 1..2000 has both ends
+    /// Run an inclusive range of seeds, such as 1..2000
     #[arg(long, value_name = "FROM..TO", conflicts_with = "seed")]
     pub(crate) seeds: Option<String>,
-    /// Begin no further seed after so many seconds; without --seeds from 1 on, as far as it gets
+    /// Stop starting new seeds after this many seconds; without --seeds, count up from seed 1
     #[arg(long = "for", value_name = "SECONDS", value_parser = seconds, conflicts_with = "seed")]
     pub(crate) patience: Option<Duration>,
-    /// One seed
+    /// Run a single seed
     #[arg(long)]
     pub(crate) seed: Option<u64>,
-    /// How many members that vote
+    /// Number of voting members
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..=48))]
     pub(crate) members: u8,
-    /// How many more that only follow (zab)
+    /// Number of additional observers (zab only)
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=16))]
     pub(crate) observers: u8,
-    /// How long the chaos lasts, in simulated seconds
+    /// Duration of fault injection, in simulated seconds
     #[arg(long, default_value_t = 60)]
     pub(crate) seconds: u64,
-    /// Print the run in plain words; the same seed prints the same
+    /// Print a human-readable trace; the output is deterministic for a given seed
     #[arg(long, requires = "seed")]
     pub(crate) trace: bool,
-    /// Write the run's last moments into a page that plays anywhere: up to the violated rule, if there is one
+    /// Save the end of the run, up to the invariant violation if any, as a standalone HTML recording
     #[arg(long, requires = "seed", value_name = "FILE.html")]
     pub(crate) film: Option<PathBuf>,
-    /// Switch mechanisms off, to see the harm: prevote, check-quorum, lease, early-election, lease-reads; zab: early-finalize
+    /// Disable mechanisms to see the effect: prevote, check-quorum, lease, early-election, lease-reads; zab: early-finalize
     #[arg(long, value_delimiter = ',')]
     pub(crate) off: Vec<String>,
 }

@@ -1,14 +1,14 @@
-//! `quorate lab`: elections to look at, and to change, in a browser. The protocols are those that the servers run.
+//! `quorate lab`: interactive visualization of elections in a browser, using the same protocol code as the servers.
 //!
 //! ```text
-//!   GET /            the page and its modules, from the binary                              browser
-//!   GET /stories     which stories there are                                                stories
-//!   GET /story/R1    one of them, played                            ──▶ script ──▶ its      recording
-//!   POST /play       a user's own script, played                    ──▶ script ──▶ its      recording
-//!   POST /keep       a recording as one file, which plays without a server                  save
+//!   GET /            HTML, CSS and JavaScript, embedded in the binary      browser
+//!   GET /stories     lists the stories (guided scenarios)                  stories
+//!   GET /story/R1    runs a story and returns its recording                play, recording
+//!   POST /play       runs a user script and returns its recording          play, recording
+//!   POST /keep       exports a recording as a standalone HTML file         save
 //! ```
 //!
-//! The server remembers nothing: the page sends the whole script, and the same script always gives the same recording.
+//! The server is stateless: the page sends the entire script, and scripts are deterministic.
 
 #![forbid(unsafe_code)]
 
@@ -41,13 +41,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
-/// Links to a user's script include the port. This one is usually free.
+/// Shared script URLs include the port, so prefer a fixed port that is usually free.
 const USUAL_PORT: u16 = 2300;
-/// The longest script, in bytes.
+/// Maximum size of a script.
 const SCRIPT_BYTES_MAX: usize = 1 << 20;
-/// The longest film that is kept.
+/// Maximum size of a recording to export.
 const FILM_BYTES_MAX: usize = 48 << 20;
-/// So many scripts are played at a time.
+/// Maximum number of scripts that run concurrently.
 const PLAYERS: usize = 2;
 
 type RequestError = (StatusCode, String);
@@ -55,7 +55,7 @@ type RequestError = (StatusCode, String);
 /// Serves the page until a signal stops it.
 pub fn run(options: &args::LabArgs) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(PLAYERS).build();
-    let served = runtime.map_err(|error| format!("cannot start: {error}")).and_then(|runtime| runtime.block_on(serve(options)));
+    let served = runtime.map_err(|error| format!("cannot start the async runtime: {error}")).and_then(|runtime| runtime.block_on(serve(options)));
     match served {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
@@ -72,12 +72,12 @@ async fn serve(options: &args::LabArgs) -> Result<(), String> {
         Some(port) => bind(port).await.map_err(|error| format!("--port {port}: {error}"))?,
         None => match bind(USUAL_PORT).await {
             Ok(listener) => listener,
-            Err(_) => bind(0).await.map_err(|error| format!("there is no port for the page: {error}"))?,
+            Err(_) => bind(0).await.map_err(|error| format!("cannot bind a port for the web UI: {error}"))?,
         },
     };
     let port = listener.local_addr().map_err(|error| error.to_string())?.port();
-    // Without a reader nobody misses it.
-    let _ = writeln!(std::io::stdout(), "http://127.0.0.1:{port}/  Open this in a browser. Ctrl-C ends it.");
+    // Ignore a closed stdout.
+    let _ = writeln!(std::io::stdout(), "http://127.0.0.1:{port}/  Open this URL in a browser. Press Ctrl-C to stop.");
     tokio::select! {
         () = web::accept(listener, Arc::new(LabHttpHandler { port })) => {}
         () = signals.asked_to_end() => {}
@@ -95,7 +95,7 @@ impl web::HttpHandler for LabHttpHandler {
         if !web::is_addressed(self.port, headers) || !web::is_own_origin(self.port, headers) {
             return said(
                 StatusCode::MISDIRECTED_REQUEST,
-                "this page is at 127.0.0.1 and localhost only, and answers no other page",
+                "only same-origin requests to 127.0.0.1 or localhost are allowed",
             );
         }
         answer(request).await.unwrap_or_else(|(status, why)| said(status, &why))
@@ -109,12 +109,12 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>, RequestErr
         (&Method::GET, path) => {
             if let Some(id) = path.strip_prefix("/story/") {
                 let story =
-                    stories::find(id).ok_or_else(|| nowhere(&format!("there is no story {id:?}; /stories lists them")))?;
+                    stories::find(id).ok_or_else(|| nowhere(&format!("unknown story {id:?}; see /stories for the list")))?;
                 return at_work(|| json(&play::story(story))).await;
             }
             let name = if path == "/" { "index.html" } else { &path[1..] };
             let (name, text) =
-                browser::FILES.iter().find(|(file, _)| *file == name).ok_or_else(|| nowhere("there is no such page"))?;
+                browser::FILES.iter().find(|(file, _)| *file == name).ok_or_else(|| nowhere("page not found"))?;
             let kind = match name.rsplit('.').next() {
                 Some("js") => JAVASCRIPT,
                 Some("css") => "text/css; charset=utf-8",
@@ -136,8 +136,8 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>, RequestErr
             })
             .await
         }
-        (&Method::POST, _) => Err(nowhere("POST /play plays a script, and POST /keep makes a file of a film")),
-        _ => Err((StatusCode::METHOD_NOT_ALLOWED, "GET shows the page, and POST /play plays a script".into())),
+        (&Method::POST, _) => Err(nowhere("not found: use POST /play to run a script or POST /keep to export a recording")),
+        _ => Err((StatusCode::METHOD_NOT_ALLOWED, "method not allowed: use GET for the page or POST /play to run a script".into())),
     }
 }
 
@@ -145,22 +145,22 @@ fn nowhere(why: &str) -> RequestError {
     (StatusCode::NOT_FOUND, why.to_owned())
 }
 
-/// Others are answered meanwhile.
+/// Runs `work` on the blocking pool, so that other requests are not delayed.
 async fn at_work(work: impl FnOnce() -> Response<Body> + Send + 'static) -> Result<Response<Body>, RequestError> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|_| {
-        (StatusCode::INTERNAL_SERVER_ERROR, "that ended in a bug; `quorate lab` has said more on its terminal".into())
+        (StatusCode::INTERNAL_SERVER_ERROR, "internal error; see the terminal output of `quorate lab` for details".into())
     })
 }
 
 fn json(value: &impl Serialize) -> Response<Body> {
-    whole(StatusCode::OK, "application/json", &serde_json::to_string(value).expect("texts and numbers are JSON"))
+    whole(StatusCode::OK, "application/json", &serde_json::to_string(value).expect("serialize to JSON"))
 }
 
 async fn read<T: DeserializeOwned>(request: Request<Incoming>, bytes_max: usize) -> Result<T, RequestError> {
     let body = Limited::new(request.into_body(), bytes_max)
         .collect()
         .await
-        .map_err(|error| (StatusCode::PAYLOAD_TOO_LARGE, format!("{error}: at most {} KB are read", bytes_max >> 10)))?;
-    serde_json::from_slice(&body.to_bytes()).map_err(|error| (StatusCode::BAD_REQUEST, format!("that cannot be played: {error}")))
+        .map_err(|error| (StatusCode::PAYLOAD_TOO_LARGE, format!("{error}: the maximum request size is {} KB", bytes_max >> 10)))?;
+    serde_json::from_slice(&body.to_bytes()).map_err(|error| (StatusCode::BAD_REQUEST, format!("invalid request body: {error}")))
 }

@@ -1,4 +1,4 @@
-//! Plays stories and scripts, within bounds that no script gets around.
+//! Runs stories and user scripts under resource limits.
 
 use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
 use super::stories::Story;
@@ -6,13 +6,13 @@ use script::{Command, Player, ScriptLimits};
 use serde::Deserialize;
 use std::time::{Duration, Instant};
 
-/// So many commands has a script at most.
+/// Maximum number of commands in a script.
 const COMMANDS_MAX: usize = 500;
-/// The longest command, in bytes.
+/// Maximum length of a command.
 const COMMAND_BYTES_MAX: usize = 1000;
-/// How long a script may hold up a thread.
+/// Wall-clock timeout for a user script.
 const PATIENCE: Duration = Duration::from_millis(1500);
-/// Stories are known to end, on slow machines too.
+/// Timeout for a story. Stories are known to terminate, so this is generous enough for slow machines.
 const STORY_PATIENCE: Duration = Duration::from_secs(60);
 
 /// A script written by the user.
@@ -22,14 +22,14 @@ pub(super) struct PlayScriptRequest {
     commands: Vec<String>,
 }
 
-/// Plays a script: one take, and a step for each command.
+/// Records a user script as a single run with one step per command.
 pub(super) fn script(script: &PlayScriptRequest) -> Recording {
     let steps = script.commands.iter().map(|command| StoryStep { commands: vec![command.clone()], ..StoryStep::default() });
     let too_long = script.commands.iter().position(|command| command.len() > COMMAND_BYTES_MAX).unwrap_or(usize::MAX);
     let kept = too_long.min(COMMANDS_MAX);
     let refused = (kept < script.commands.len()).then(|| match kept {
-        COMMANDS_MAX => format!("a script has {COMMANDS_MAX} commands at most"),
-        _ => format!("a command has {COMMAND_BYTES_MAX} bytes at most"),
+        COMMANDS_MAX => format!("script exceeds the limit of {COMMANDS_MAX} commands"),
+        _ => format!("command exceeds the limit of {COMMAND_BYTES_MAX} bytes"),
     });
     let mut film =
         play(script.protocol, vec![RecordedRun { steps: steps.take(kept).collect(), ..RecordedRun::default() }], PATIENCE);
@@ -37,7 +37,6 @@ pub(super) fn script(script: &PlayScriptRequest) -> Recording {
     film
 }
 
-/// Plays a story.
 pub(super) fn story(story: &Story) -> Recording {
     play(story.protocol, takes(story), STORY_PATIENCE)
 }
@@ -49,7 +48,7 @@ pub(super) fn takes(story: &Story) -> Vec<RecordedRun> {
         if takes.is_empty() || step.commands.iter().any(|command| is_cluster(command)) {
             takes.push(RecordedRun::default());
         }
-        takes.last_mut().expect("one was pushed").steps.push(step);
+        takes.last_mut().expect("at least one run").steps.push(step);
     }
     for (take, (en, zh)) in takes.iter_mut().zip(story.cases()) {
         (take.en, take.zh) = (en.into(), zh.into());
@@ -57,7 +56,7 @@ pub(super) fn takes(story: &Story) -> Vec<RecordedRun> {
     takes
 }
 
-/// Plays takes that have everything but their moments.
+/// Executes `runs` and fills in the recorded states of each step.
 fn play(protocol: Protocol, takes: Vec<RecordedRun>, patience: Duration) -> Recording {
     let until = Instant::now() + patience;
     let bounds = ScriptLimits { span: Duration::from_secs(3600), steps: 200_000, bytes: 24 << 20, until };
@@ -84,7 +83,7 @@ fn play(protocol: Protocol, takes: Vec<RecordedRun>, patience: Duration) -> Reco
     film
 }
 
-/// Runs a step's commands, as far as they can be.
+/// Runs a step's commands, stopping at the first failure.
 fn run(stage: &mut dyn Player, step: &mut StoryStep) -> Option<script::ScriptFailure> {
     for line in &step.commands {
         let command = match Command::read(line) {
@@ -100,7 +99,7 @@ fn run(stage: &mut dyn Player, step: &mut StoryStep) -> Option<script::ScriptFai
     None
 }
 
-/// Whether a take begins here.
+/// Whether `line` is a `cluster` command, which starts a new run.
 fn is_cluster(line: &str) -> bool {
     Command::read(line).is_ok_and(|command| command.name == "cluster")
 }
@@ -114,15 +113,15 @@ mod tests {
     }
 
     fn fault(film: &Recording) -> (usize, bool, &str) {
-        let fault = film.fault.as_ref().expect("a fault");
+        let fault = film.fault.as_ref().expect("playback error");
         (fault.step, fault.broken, fault.text.as_str())
     }
 
     #[test]
     fn a_command_that_cannot_be_leaves_what_was_before_it() {
         for (bad, why) in [
-            ("run 1 s", "\"1\" where a span such as 150ms or 2s was expected"),
-            ("propose 1 <b>", "\"<b>\" where"),
+            ("run 1 s", "invalid argument \"1\": expected a duration such as 150ms or 2s"),
+            ("propose 1 <b>", "syntax error at \"<b>\""),
             ("", "a command"),
         ] {
             let film = played(Protocol::Raft, &["cluster 3", "run 2s", bad, "run 1s"]);
@@ -136,10 +135,10 @@ mod tests {
     fn scripts_have_bounds_and_say_which() {
         let long = "x".repeat(COMMAND_BYTES_MAX);
         let film = played(Protocol::Zab, &["cluster 3", &format!("propose 1 {long}"), "run 1s"]);
-        assert_eq!((film.takes[0].steps.len(), fault(&film)), (1, (1, false, "a command has 1000 bytes at most")));
+        assert_eq!((film.takes[0].steps.len(), fault(&film)), (1, (1, false, "command exceeds the limit of 1000 bytes")));
         let mut many = vec!["cluster 1"];
         many.resize(COMMANDS_MAX + 7, "heal");
         let film = played(Protocol::Raft, &many);
-        assert_eq!((film.takes[0].steps.len(), fault(&film)), (500, (500, false, "a script has 500 commands at most")));
+        assert_eq!((film.takes[0].steps.len(), fault(&film)), (500, (500, false, "script exceeds the limit of 500 commands")));
     }
 }

@@ -1,4 +1,5 @@
-//! The recording sent to the page. It has every event, so the page can go to any moment. `browser/film.d.ts` declares it for the browser.
+//! The recording sent to the browser. It contains every event, so the player can seek freely. `browser/film.d.ts` declares the
+//! same types.
 
 use script::RecordedStep;
 use serde::{Deserialize, Serialize};
@@ -7,13 +8,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Recording {
     pub(crate) protocol: Protocol,
-    /// What a time with one leader is called.
+    /// The protocol's name for a leadership term.
     pub(crate) era: String,
     pub takes: Vec<RecordedRun>,
     pub(crate) fault: Option<PlaybackError>,
 }
 
-/// Which protocol is played.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Protocol {
@@ -54,9 +54,9 @@ pub(crate) struct StoryStep {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct PlaybackError {
     pub(crate) take: usize,
-    /// The step that ended it. If a promise was broken it is there, else it is not.
+    /// Index of the failed step. The step is included in the recording only if it violated an invariant.
     pub step: usize,
-    /// Whether a promise of the protocol was broken; else a command cannot be.
+    /// `true` for an invariant violation, `false` for an invalid command.
     pub(crate) broken: bool,
     pub text: String,
 }

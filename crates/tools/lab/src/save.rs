@@ -1,4 +1,4 @@
-//! Saves a recording as one file, which plays anywhere without a server and without a network.
+//! Exports a recording as a standalone HTML file that works offline.
 
 use super::browser;
 use super::recording::Recording;
@@ -10,7 +10,7 @@ pub(crate) struct SavedRecording {
     pub(crate) film: Recording,
     pub(crate) title: BilingualRecordingTitle,
     pub(crate) take: usize,
-    /// `None`: where the film ended early.
+    /// `None` opens the recording at its playback error.
     pub step: Option<usize>,
     #[serde(default)]
     pub(crate) moment: Option<usize>,
@@ -30,21 +30,21 @@ pub(crate) enum DisplayLanguage {
     Zh,
 }
 
-/// Nothing comes from elsewhere, and nothing goes there.
+/// Content security policy that blocks all network access.
 const POLICY: &str = "<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; img-src data:; \
                       base-uri 'none'; form-action 'none'\">";
 const STYLE: &str = "<link rel=\"stylesheet\" href=\"/page.css\">";
 const MODULE: &str = "<script type=\"module\" src=\"/main.js\"></script>";
 
-/// The page with everything that it needs inside.
+/// Renders the page with its styles, scripts and recording inlined.
 pub(crate) fn page(kept: &SavedRecording) -> String {
-    let film = serde_json::to_string(kept).expect("texts and numbers are JSON");
-    // As far as HTML is concerned a script ends at `</script>`, whatever the text around it means. JSON can say it without the `<`.
+    let film = serde_json::to_string(kept).expect("serialize to JSON");
+    // The HTML parser closes a script at `</script>`, even inside a string, so escape `<` in the JSON.
     let film = film.replace('<', "\\u003c");
     let file = |name: &str| browser::FILES.iter().find(|(file, _)| *file == name).map_or("", |(_, text)| text);
     let index = file("index.html");
-    let (before, rest) = index.split_once(STYLE).expect("the page has its style");
-    let (between, after) = rest.split_once(MODULE).expect("and its module");
+    let (before, rest) = index.split_once(STYLE).expect("index.html links the stylesheet");
+    let (between, after) = rest.split_once(MODULE).expect("index.html loads main.js");
     let style = file("page.css");
     let script = joined();
     format!(
@@ -52,7 +52,7 @@ pub(crate) fn page(kept: &SavedRecording) -> String {
     )
 }
 
-/// All modules as one, in the order in which they are listed: nobody is needed before its turn, and no two have the same name for something.
+/// Concatenates all JavaScript modules. They must be listed in dependency order and have unique top-level names.
 fn joined() -> String {
     let mut script = String::new();
     for (_, text) in browser::FILES.iter().filter(|(name, _)| name.ends_with(".js")) {
@@ -78,7 +78,7 @@ mod tests {
             r#"{{"protocol":"raft","era":"term","takes":[],"fault":{{"take":0,"step":0,"broken":false,"text":{text:?}}}}}"#
         );
         let kept = format!(r#"{{"film":{film},"title":{{"en":{text:?},"zh":""}},"take":0,"step":null,"lang":"en"}}"#);
-        serde_json::from_str(&kept).expect("it is one")
+        serde_json::from_str(&kept).expect("valid recording")
     }
 
     #[test]
@@ -86,26 +86,26 @@ mod tests {
         let plain = page(&kept("x"));
         for typed in ["</script><script>alert(1)</script>", "<!--<script>", "</SCRIPT >", "<img src=x onerror=alert(1)>"] {
             let page = page(&kept(typed));
-            assert_eq!(page.matches('<').count(), plain.matches('<').count(), "{typed} adds no tag");
-            let begin = page.find("id=\"kept\">").expect("the film") + "id=\"kept\">".len();
-            let film = &page[begin..begin + page[begin..].find("</script>").expect("its end")];
-            let read: SavedRecording = serde_json::from_str(film).expect("still JSON");
-            assert_eq!((read.title.en.as_str(), read.film.fault.expect("a fault").text.as_str()), (typed, typed));
+            assert_eq!(page.matches('<').count(), plain.matches('<').count(), "{typed} injected a tag");
+            let begin = page.find("id=\"kept\">").expect("embedded recording") + "id=\"kept\">".len();
+            let film = &page[begin..begin + page[begin..].find("</script>").expect("closing script tag")];
+            let read: SavedRecording = serde_json::from_str(film).expect("valid JSON");
+            assert_eq!((read.title.en.as_str(), read.film.fault.expect("playback error").text.as_str()), (typed, typed));
         }
     }
 
     #[test]
     fn a_kept_file_needs_nothing_else() {
         let page = page(&kept("x"));
-        assert!(!page.contains("src=\"/") && !page.contains("href=\"/"), "it loads nothing");
-        assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")), "all modules are one");
+        assert!(!page.contains("src=\"/") && !page.contains("href=\"/"), "page references an external resource");
+        assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")), "modules are not fully bundled");
         for (place, (name, text)) in browser::FILES.iter().enumerate() {
             for imported in text.split(" from \"./").skip(1).filter_map(|rest| rest.split('"').next()) {
-                assert!(browser::FILES[..place].iter().any(|(file, _)| *file == imported), "{name} stands behind {imported}");
+                assert!(browser::FILES[..place].iter().any(|(file, _)| *file == imported), "{name} must be listed after {imported}");
             }
             assert!(
                 !name.ends_with(".js") || !text.to_lowercase().contains("</script"),
-                "{name} would end the script that it is in"
+                "{name} would close its enclosing script tag"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Shows a simulator seed in the same player, opened where a rule was broken.
+//! Exports a simulator run for the lab's player, positioned at the invariant violation if there is one.
 
 use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
 use super::save::{self, BilingualRecordingTitle, DisplayLanguage, SavedRecording};
@@ -7,7 +7,7 @@ use sim::{Outcome, SimOptions, Violation};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Runs a seed and writes its last moments into a file.
+/// Runs a seed and writes a recording of its final steps to `file`.
 pub fn write(options: &SimOptions, file: &Path) -> Result<Outcome, String> {
     let (outcome, scenes) = sim::film(options);
     let kept = kept(options, &outcome, scenes);
@@ -31,11 +31,11 @@ fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<RecordedStep>) -> S
     let seed = outcome.seed;
     let title = match &outcome.violation {
         Some(violation) => BilingualRecordingTitle {
-            en: format!("Seed {seed} breaks {:?}", violation.invariant),
+            en: format!("Seed {seed} violates {:?}", violation.invariant),
             zh: format!("种子 {seed} 违反了 {:?}", violation.invariant),
         },
         None => BilingualRecordingTitle {
-            en: format!("Seed {seed}: the end of the run"),
+            en: format!("Seed {seed}: end of the run"),
             zh: format!("种子 {seed}：运行的最后时刻"),
         },
     };
@@ -45,7 +45,7 @@ fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<RecordedStep>) -> S
     SavedRecording { film, title, take: 0, step, moment: None, lang: DisplayLanguage::En }
 }
 
-/// A run may have had many members. Who is down all the time and has no vote is not shown.
+/// Hides members that are down and non-voting throughout the recording. A run can accumulate many of them.
 fn with_those_present(mut scenes: Vec<RecordedStep>) -> Vec<RecordedStep> {
     let members = scenes.iter().flat_map(|scene| &scene.members);
     let present: BTreeSet<u64> =
@@ -59,17 +59,17 @@ fn with_those_present(mut scenes: Vec<RecordedStep>) -> Vec<RecordedStep> {
     scenes
 }
 
-/// What is said to the last scene.
+/// Returns the English and Chinese captions for the last frame.
 fn end(outcome: &Outcome) -> (String, String) {
     outcome.violation.as_ref().map_or_else(
-        || ("The run ends here. No rule was broken.".into(), "运行到此结束，没有违反任何规则。".into()),
+        || ("End of the run. No invariant was violated.".into(), "运行到此结束，没有违反任何规则。".into()),
         |Violation { invariant, .. }| {
-            (format!("The rule {invariant:?} is broken here."), format!("这里违反了规则 {invariant:?}。"))
+            (format!("Invariant {invariant:?} is violated here."), format!("这里违反了规则 {invariant:?}。"))
         },
     )
 }
 
-/// A step begins with each fault, with each new leader, and with the end.
+/// Groups frames into steps. Each fault, each new leader and the last frame start a new step.
 fn steps(protocol: Protocol, scenes: Vec<RecordedStep>, end: (String, String)) -> Vec<StoryStep> {
     let mut steps: Vec<StoryStep> = Vec::new();
     let mut leaders = Vec::new();
@@ -81,21 +81,21 @@ fn steps(protocol: Protocol, scenes: Vec<RecordedStep>, end: (String, String)) -
         let said = if at + 1 == count {
             Some(end.clone())
         } else if let Some(fault) = &scene.fault {
-            Some((format!("What happens: {fault}"), format!("发生：{fault}")))
+            Some((format!("Event: {fault}"), format!("发生：{fault}")))
         } else if let Some((id, era)) = new {
             let word = match protocol {
                 Protocol::Raft => "任期",
                 Protocol::Zab => "纪元",
             };
-            Some((format!("{id} leads {} {era}.", protocol.era()), format!("{id} 在{word} {era} 成为领导者。")))
+            Some((format!("{id} is leader in {} {era}.", protocol.era()), format!("{id} 在{word} {era} 成为领导者。")))
         } else {
-            steps.is_empty().then(|| ("The last moments of this run.".to_owned(), "这次运行的最后时刻。".to_owned()))
+            steps.is_empty().then(|| ("The final steps of this run.".to_owned(), "这次运行的最后时刻。".to_owned()))
         };
         if let Some((en, zh)) = said {
             steps.push(StoryStep { en, zh, ..StoryStep::default() });
         }
         leaders = leads;
-        steps.last_mut().expect("the first scene begins one").moments.push(scene);
+        steps.last_mut().expect("first frame starts a step").moments.push(scene);
     }
     steps
 }
@@ -126,17 +126,17 @@ mod tests {
             let mut options = SimOptions::new(7);
             (options.protocol, options.seconds) = (protocol, 10);
             let kept = filmed(&options);
-            let last = kept.film.takes[0].steps.last().expect("an end");
+            let last = kept.film.takes[0].steps.last().expect("last step");
             assert_eq!(
                 (kept.step, last.en.as_str()),
-                (Some(kept.film.takes[0].steps.len() - 1), "The run ends here. No rule was broken.")
+                (Some(kept.film.takes[0].steps.len() - 1), "End of the run. No invariant was violated.")
             );
-            let end = last.moments.last().expect("how things stand");
-            assert!(end.members.iter().any(|member| member.role == ShownRole::Leader), "the calm has a leader");
+            let end = last.moments.last().expect("last frame");
+            assert!(end.members.iter().any(|member| member.role == ShownRole::Leader), "no leader after faults stopped");
         }
     }
 
-    /// Without these mechanisms members that come back depose healthy leaders, which is what the simulator finds.
+    /// With these mechanisms disabled, rejoining members disrupt a healthy leader, which the simulator detects.
     #[test]
     fn a_violation_is_where_the_page_opens() {
         let violated = (1..200).find_map(|seed| {
@@ -145,11 +145,11 @@ mod tests {
                 (vec![SwitchableMechanism::PreVote, SwitchableMechanism::CheckQuorum, SwitchableMechanism::Lease], 10);
             sim::run(&options).violation.map(|violation| (options, violation))
         });
-        let (options, violation) = violated.expect("a seed that fails");
+        let (options, violation) = violated.expect("failing seed");
         let kept = filmed(&options);
-        let fault = kept.film.fault.expect("the violation");
+        let fault = kept.film.fault.expect("violation is recorded");
         assert_eq!((kept.step, fault.step, fault.text), (None, kept.film.takes[0].steps.len() - 1, violation.to_string()));
-        let end = kept.film.takes[0].steps.last().expect("an end");
-        assert_eq!(end.en, format!("The rule {:?} is broken here.", violation.invariant));
+        let end = kept.film.takes[0].steps.last().expect("last step");
+        assert_eq!(end.en, format!("Invariant {:?} is violated here.", violation.invariant));
     }
 }

@@ -1,4 +1,4 @@
-//! `quorate sim`: simulated clusters by seed.
+//! `quorate sim`: deterministic cluster simulation, driven by seeds.
 
 use crate::args;
 use crate::film_seed;
@@ -6,9 +6,8 @@ use sim::{SimOptions, SimTarget};
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
 
-/// How many seeds are run if nothing is said.
 const SEEDS: RangeInclusive<u64> = 1..=100;
-/// Where to begin, if only the time is given. Nobody gets to the end.
+/// Seeds to run when only `--for` is given. Effectively unbounded.
 const ENDLESS: RangeInclusive<u64> = 1..=1 << 60;
 
 /// Runs one seed or many. The exit code is 0 only if no invariant was violated.
@@ -35,7 +34,7 @@ fn refuse(why: &str) -> ExitCode {
 fn settings(options: &args::SimArgs, seed: u64) -> Result<SimOptions, String> {
     let protocol = protocol(options)?;
     if options.observers > 0 && matches!(protocol, SimTarget::Raft | SimTarget::Etcd) {
-        return Err("--observers: there are some in Zab only; with Raft all members vote here".into());
+        return Err("--observers requires Zab: all simulated Raft members are voters".into());
     }
     let off = options.off.iter().map(|name| name.parse().map_err(|unknown| format!("--off: {unknown}")));
     let mut settings = SimOptions::new(seed);
@@ -48,20 +47,20 @@ fn settings(options: &args::SimArgs, seed: u64) -> Result<SimOptions, String> {
     Ok(settings)
 }
 
-/// ZooKeeper's tree stands on Zab and etcd's keyspace on Raft: who names it need not name that.
+/// Resolves the simulation target. `--stack zookeeper` implies Zab, and `--stack etcd` implies Raft.
 fn protocol(options: &args::SimArgs) -> Result<SimTarget, String> {
     let named = options.protocol.as_deref();
     let protocol = named.unwrap_or("raft").parse().map_err(|unknown| format!("--protocol: {unknown}"))?;
     match (options.stack.as_str(), protocol) {
-        ("zookeeper", SimTarget::Raft) if named.is_some() => Err("--stack zookeeper: it stands on Zab, not on Raft".into()),
+        ("zookeeper", SimTarget::Raft) if named.is_some() => Err("--stack zookeeper requires --protocol zab".into()),
         ("zookeeper", _) => Ok(SimTarget::ZooKeeper),
-        ("etcd", SimTarget::Zab) => Err("--stack etcd: it stands on Raft, not on Zab".into()),
+        ("etcd", SimTarget::Zab) => Err("--stack etcd requires --protocol raft".into()),
         ("etcd", _) => Ok(SimTarget::Etcd),
         _ => Ok(protocol),
     }
 }
 
-/// `1..2000` has both ends, as people mean it.
+/// Parses the seed range. Unlike in Rust, `1..2000` is inclusive.
 fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
     if let Some(seed) = options.seed {
         return Ok(seed..=seed);
@@ -72,7 +71,7 @@ fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
         .and_then(|(from, to)| Some(from.trim().parse().ok()?..=to.trim_start_matches('=').trim().parse().ok()?));
     parsed
         .filter(|seeds| !seeds.is_empty())
-        .ok_or_else(|| format!("--seeds {text:?} is no range; expected FROM..TO with both ends, such as 1..2000"))
+        .ok_or_else(|| format!("invalid --seeds {text:?}: expected an inclusive range FROM..TO, such as 1..2000"))
 }
 
 #[cfg(test)]
@@ -99,15 +98,15 @@ mod tests {
 
     #[test]
     fn mechanisms_are_switched_off_by_name() {
-        let off = settings(&options("--seed 1 --off prevote,lease"), 1).expect("both are known").off;
+        let off = settings(&options("--seed 1 --off prevote,lease"), 1).expect("known mechanisms").off;
         assert_eq!(off, [sim::SwitchableMechanism::PreVote, sim::SwitchableMechanism::Lease]);
-        let unknown = settings(&options("--seed 1 --off gravity"), 1).expect_err("nobody can");
+        let unknown = settings(&options("--seed 1 --off gravity"), 1).expect_err("unknown mechanism");
         assert!(unknown.contains("gravity") && unknown.contains("check-quorum"), "{unknown}");
     }
 
     #[test]
     fn only_zab_has_observers() {
-        let zab = settings(&options("--seed 1 --protocol zab --members 3 --observers 2"), 1).expect("it is fine");
+        let zab = settings(&options("--seed 1 --protocol zab --members 3 --observers 2"), 1).expect("valid options");
         assert_eq!((zab.protocol, zab.members, zab.observers), (SimTarget::Zab, 3, 2));
         assert!(settings(&options("--seed 1 --observers 2"), 1).is_err());
     }
@@ -115,7 +114,7 @@ mod tests {
     #[test]
     fn zookeepers_tree_stands_on_zab() {
         for line in ["--seed 1 --stack zookeeper --observers 2", "--seed 1 --protocol zab --stack zookeeper"] {
-            assert_eq!(settings(&options(line), 1).expect("it is fine").protocol, SimTarget::ZooKeeper, "{line}");
+            assert_eq!(settings(&options(line), 1).expect("valid options").protocol, SimTarget::ZooKeeper, "{line}");
         }
         assert!(settings(&options("--seed 1 --protocol raft --stack zookeeper"), 1).is_err());
     }
@@ -123,7 +122,7 @@ mod tests {
     #[test]
     fn etcds_keyspace_stands_on_raft() {
         for line in ["--seed 1 --stack etcd", "--seed 1 --protocol raft --stack etcd"] {
-            assert_eq!(settings(&options(line), 1).expect("it is fine").protocol, SimTarget::Etcd, "{line}");
+            assert_eq!(settings(&options(line), 1).expect("valid options").protocol, SimTarget::Etcd, "{line}");
         }
         assert!(settings(&options("--seed 1 --protocol zab --stack etcd"), 1).is_err());
         assert!(settings(&options("--seed 1 --stack etcd --observers 2"), 1).is_err());

@@ -1,6 +1,7 @@
-//! The stories: golden scripts, and for each of their steps a sentence in two languages.
+//! Stories: golden scripts with an English and a Chinese caption for each step.
 //!
-//! A step is what stands between two comments of a script. `stories/R1.txt` has a title, and a paragraph for every step of its script:
+//! A step is the group of commands between two comments in a script. `stories/R1.txt` contains a title and one paragraph per
+//! step:
 //!
 //! ```text
 //! en title | zh title
@@ -9,7 +10,7 @@
 //! 第一步说明了什么。
 //! ```
 //!
-//! A script with several `cluster` commands tells its story as often. The second line then names these cases: `en / en | zh / zh`.
+//! Each `cluster` command starts a separate run. If there are several, the second line names them: `en / en | zh / zh`.
 
 use super::recording::{Protocol, StoryStep};
 use serde::Serialize;
@@ -18,7 +19,7 @@ use serde::Serialize;
 pub(super) struct Story {
     pub(super) id: &'static str,
     pub(super) protocol: Protocol,
-    /// The golden script's path in `crates/tools/script/tests/scripts`, without its ending.
+    /// Path of the golden script in `crates/tools/script/tests/scripts`, without the extension.
     path: &'static str,
     golden: &'static str,
     words: &'static str,
@@ -36,7 +37,7 @@ macro_rules! story {
     };
 }
 
-/// What everybody should have seen, in the order in which it is understood.
+/// All stories, in recommended reading order.
 const STORIES: &[Story] = &[
     story!("R1", Raft, "raft/election/first_timeout_wins"),
     story!("R2", Raft, "raft/election/missed_heartbeats_start_an_election"),
@@ -68,13 +69,13 @@ const STORIES: &[Story] = &[
     story!("E9", Raft, "raft/transfer/transfer_passes_the_lease"),
 ];
 
-/// A story in the list.
+/// An item of the `/stories` response.
 #[derive(Debug, Serialize)]
 pub(super) struct StoryListItem {
     id: &'static str,
     title: BilingualStoryTitle,
     protocol: Protocol,
-    /// The golden script's name, which is its claim.
+    /// File name of the golden script, which states the property under test.
     script: &'static str,
 }
 
@@ -98,7 +99,7 @@ pub(super) fn find(id: &str) -> Option<&'static Story> {
 }
 
 impl Story {
-    /// What is done in each step, and what is said to it.
+    /// Returns the commands and captions of each step.
     pub(super) fn steps(&self) -> Vec<StoryStep> {
         let mut said = self.paragraphs();
         let steps = commands(self.golden).into_iter().map(|commands| {
@@ -120,7 +121,7 @@ impl Story {
     }
 }
 
-/// The commands of a golden script, by steps. Below `---` stands what they print, up to an empty line.
+/// Extracts a golden script's commands, grouped by step. Skips the expected output, which runs from `---` to the next blank line.
 fn commands(golden: &str) -> Vec<Vec<String>> {
     let mut steps: Vec<Vec<String>> = Vec::new();
     let (mut is_printed, mut is_told_anew) = (false, true);
@@ -134,7 +135,7 @@ fn commands(golden: &str) -> Vec<Vec<String>> {
                 if core::mem::take(&mut is_told_anew) {
                     steps.push(Vec::new());
                 }
-                steps.last_mut().expect("the first command begins one").push(command.to_owned());
+                steps.last_mut().expect("first command starts a step").push(command.to_owned());
             }
         }
     }
@@ -149,17 +150,17 @@ mod tests {
     fn every_step_has_its_sentence_in_both_languages() {
         for story in STORIES {
             let id = story.id;
-            assert!(story.words.lines().next().is_some_and(|titles| titles.contains(" | ")), "{id}.txt begins with two titles");
+            assert!(story.words.lines().next().is_some_and(|titles| titles.contains(" | ")), "{id}.txt must start with an English and a Chinese title");
             let (steps, said) = (commands(story.golden), story.paragraphs().collect::<Vec<_>>());
-            assert_eq!(steps.len(), said.len(), "{id}.txt has a paragraph for each step of {}.txt", story.path);
+            assert_eq!(steps.len(), said.len(), "{id}.txt must have one paragraph per step of {}.txt", story.path);
             for (step, (en, zh)) in said.iter().enumerate() {
-                assert!(!en.is_empty() && !zh.is_empty() && !zh.contains('\n'), "{id}.txt, step {}: a line each: {en}", step + 1);
+                assert!(!en.is_empty() && !zh.is_empty() && !zh.contains('\n'), "{id}.txt, step {}: expected one line per language: {en}", step + 1);
                 let is_chinese = |text: &str| text.chars().any(|c| ('\u{4e00}'..'\u{a000}').contains(&c));
-                assert!(!is_chinese(en) && is_chinese(zh), "{id}.txt, step {}: English first, then Chinese", step + 1);
+                assert!(!is_chinese(en) && is_chinese(zh), "{id}.txt, step {}: expected English, then Chinese", step + 1);
             }
             for commands in steps {
                 let at = commands.iter().position(|command| command.trim_start_matches('(').starts_with("cluster"));
-                assert!(at.is_none_or(|at| at == 0), "{}.txt: `cluster` begins a step, with a comment above it", story.path);
+                assert!(at.is_none_or(|at| at == 0), "{}.txt: `cluster` must start a step; add a comment above it", story.path);
             }
         }
     }

@@ -1,6 +1,6 @@
-//! The files served to the browser. A module is listed after those that it imports, so that a saved file can join them all into one.
+//! Static files served to the browser. Modules are listed in dependency order, so that an export can concatenate them.
 
-/// Every file of the page, by its name.
+/// File names and contents.
 pub(super) const FILES: &[(&str, &str)] = &[
     ("index.html", include_str!("index.html")),
     ("page.css", include_str!("page.css")),
