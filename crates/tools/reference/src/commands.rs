@@ -1,61 +1,61 @@
-//! ZooKeeper's four-letter words and the admin server's commands. `tests/deployment/compatibility.rs` compares the commands with those that a server
-//! lists.
+//! ZooKeeper's four-letter words and admin server commands. `tests/deployment/compatibility.rs` checks the commands against a
+//! running server.
 
 use super::table::{code, table};
 use zookeeper_wire::words::FourLetterWord;
 
-/// What a word answers; `None`: it is nothing that a reader could type.
+/// Describes a command's output. Returns `None` if the command is not user-facing.
 fn meaning(word: FourLetterWord) -> Option<&'static str> {
     Some(match word {
         FourLetterWord::Conf => "configuration",
         FourLetterWord::Cons => "connections and sessions of this server's clients",
         FourLetterWord::Crst => "resets the statistics of all connections",
-        FourLetterWord::Dirs => "bytes of the snapshots and of the log",
+        FourLetterWord::Dirs => "size of the snapshots and the transaction log, in bytes",
         FourLetterWord::Dump => "sessions, ephemeral nodes and connections",
-        FourLetterWord::Envi => "version, host and operating system; nothing about a JVM",
-        FourLetterWord::GetTraceMask => "the trace mask; nothing is traced",
+        FourLetterWord::Envi => "version, host and operating system; no JVM properties",
+        FourLetterWord::GetTraceMask => "the trace mask; tracing is not implemented",
         FourLetterWord::Hash => "digests of the tree after recent transactions",
-        FourLetterWord::Isro => "`ro` in read-only mode, else `rw`; `null` if the server does not serve",
-        FourLetterWord::Mntr => "[metrics](zookeeper-metrics.md), one a line",
-        FourLetterWord::Ruok => "`imok` once the data is read, also if it does not serve",
-        FourLetterWord::SetTraceMask => "sets the trace mask; nothing is traced",
+        FourLetterWord::Isro => "`ro` in read-only mode, otherwise `rw`; `null` if the server is not serving",
+        FourLetterWord::Mntr => "[metrics](zookeeper-metrics.md), one per line",
+        FourLetterWord::Ruok => "`imok` once the data is loaded, even if the server is not serving",
+        FourLetterWord::SetTraceMask => "sets the trace mask; tracing is not implemented",
         FourLetterWord::Srst => "resets the statistics of the server",
         FourLetterWord::Srvr => "version, latency, last zxid, mode and number of nodes",
         FourLetterWord::Stat => "`srvr` and a list of clients",
         FourLetterWord::Wchc => "watches, by session",
         FourLetterWord::Wchp => "watches, by path",
-        FourLetterWord::Wchs => "number of watches, paths and clients that watch",
+        FourLetterWord::Wchs => "number of watches, watched paths and watching clients",
         FourLetterWord::TelnetClose => return None,
     })
 }
 
-/// The names of an admin command, the one that is listed first, and what it answers.
+/// Names (primary name first) and description of each admin command.
 const COMMANDS: [(&[&str], &str); 28] = [
     (&["configuration", "conf", "config"], "configuration"),
     (&["connection_stat_reset", "crst"], "resets the statistics of all connections"),
     (&["connections", "cons"], "connections and sessions of this server's clients"),
-    (&["dirs"], "bytes of the snapshots and of the log"),
-    (&["dump"], "sessions with the times when they end, and ephemeral nodes"),
-    (&["environment", "env", "envi"], "version, host and operating system; nothing about a JVM"),
-    (&["get_trace_mask", "gtmk"], "the trace mask; nothing is traced"),
+    (&["dirs"], "size of the snapshots and the transaction log, in bytes"),
+    (&["dump"], "sessions with their expiry times, and ephemeral nodes"),
+    (&["environment", "env", "envi"], "version, host and operating system; no JVM properties"),
+    (&["get_trace_mask", "gtmk"], "the trace mask; tracing is not implemented"),
     (&["hash"], "digests of the tree after recent transactions"),
-    (&["initial_configuration", "icfg"], "the text of zoo.cfg"),
+    (&["initial_configuration", "icfg"], "contents of zoo.cfg"),
     (&["is_read_only", "isro"], "whether the server is in read-only mode"),
     (&["last_snapshot", "lsnp"], "zxid and time of the newest snapshot"),
     (&["leader", "lead"], "id and address of the leader"),
     (&["monitor", "mntr"], "[metrics](zookeeper-metrics.md)"),
-    (&["observer_connection_stat_reset", "orst"], "nothing: observers have no connections of this kind here"),
+    (&["observer_connection_stat_reset", "orst"], "no effect: Quorate has no observer connections of this kind"),
     (&["observers", "obsr"], "observers that follow this server"),
-    (&["restore", "rest"], "replaces the ensemble's data with the snapshot that is sent (POST, with a login)"),
-    (&["ruok"], "an empty answer if the server serves"),
+    (&["restore", "rest"], "replaces the ensemble's data with the uploaded snapshot (POST; requires authentication)"),
+    (&["ruok"], "an empty response if the server is serving"),
     (&["server_stats", "srvr"], "version, latency, last zxid, mode and number of nodes"),
-    (&["set_trace_mask", "stmk"], "sets the trace mask; nothing is traced"),
-    (&["snapshot", "snap"], "takes a snapshot and sends it; with `streaming=false` only takes it (with a login)"),
+    (&["set_trace_mask", "stmk"], "sets the trace mask; tracing is not implemented"),
+    (&["snapshot", "snap"], "takes a snapshot and streams it, unless `streaming=false` (requires authentication)"),
     (&["stat_reset", "srst"], "resets the statistics of the server"),
     (&["stats", "stat"], "`server_stats` and a list of clients"),
-    (&["system_properties", "sysp"], "nothing: there are no Java system properties"),
-    (&["voting_view"], "servers that vote, with their addresses"),
-    (&["watch_summary", "wchs"], "number of watches, paths and clients that watch"),
+    (&["system_properties", "sysp"], "empty: there are no Java system properties"),
+    (&["voting_view"], "voting servers and their addresses"),
+    (&["watch_summary", "wchs"], "number of watches, watched paths and watching clients"),
     (&["watches", "wchc"], "watches, by session"),
     (&["watches_by_path", "wchp"], "watches, by path"),
     (&["zabstate"], "epoch, last zxid and state of this server"),
@@ -68,17 +68,15 @@ pub(super) fn page() -> String {
         [code(names[0]), others.join(", "), answers.to_owned()]
     });
     format!(
-        "# ZooKeeper's four-letter words and admin commands\n\n\
-         ## Four-letter words\n\n\
-         Send the word to the client port: `echo srvr | nc HOST 2181`. A server answers only the words of `4lw.commands.whitelist`. The \
-         default is `srvr` alone, as in Java.\n\n{}\n\
-         `dump`, `wchc` and `wchp` are written while they are read, so that long lists delay no other client. Changes during that time may \
-         be in the list or not. Java's lists show one moment.\n\n\
-         ## Admin commands\n\n\
-         `GET /commands/NAME` on `admin.serverPort`, 8080 by default. The answer is JSON. `/quorate/status` on the same port shows the \
-         server's role, epoch and latest decisions, `/quorate/journal` all of them, and `/quorate/` the ensemble in a browser.\n\n\
-         **The admin server listens on 127.0.0.1 unless `admin.serverAddress` is set.** Java listens on all addresses. There is no login.\n\n{}",
-        table(["word", "answer"], words),
-        table(["command", "other names", "answer"], commands)
+        "# ZooKeeper four-letter words and admin commands\n\n## Four-letter words\n\nSend the command to the client port: \
+         `echo srvr | nc HOST 2181`. Only commands in `4lw.commands.whitelist` are enabled. The default is `srvr`, as in \
+         Java.\n\n{}\n`dump`, `wchc` and `wchp` are streamed, so that large responses do not delay other clients. Concurrent \
+         changes may or may not be included, whereas Java returns a point-in-time view.\n\n## Admin commands\n\nSend `GET \
+         /commands/NAME` to `admin.serverPort` (default 8080). Responses are JSON. On the same port, `/quorate/status` \
+         returns the server's role, epoch and latest decisions, `/quorate/journal` returns all decisions, and `/quorate/` is \
+         a status page for the ensemble.\n\n**The admin server listens on 127.0.0.1 unless `admin.serverAddress` is set.** \
+         Java listens on all addresses. Commands require no authentication unless noted.\n\n{}",
+        table(["word", "response"], words),
+        table(["command", "aliases", "response"], commands)
     )
 }

@@ -1,26 +1,26 @@
-//! etcd's gRPC methods and HTTP paths. `tests/deployment/compatibility.rs` calls each method and compares the state.
+//! etcd's gRPC methods and HTTP paths. `tests/deployment/compatibility.rs` calls each method to verify its support level.
 
 use super::table::{code, table};
 
 /// Whether a gRPC method is implemented.
 #[derive(Clone, Copy)]
 enum RpcSupport {
-    /// As etcd, with its codes and texts.
+    /// Behaves like etcd, including error codes and messages.
     Built,
-    /// Unimplemented.
+    /// Returns `Unimplemented`.
     NotBuilt,
 }
 
 use RpcSupport::{Built, NotBuilt};
 
-/// Name, state and remark, in the order of the .proto files.
+/// Name, support level and notes, in the order of the .proto files.
 const METHODS: [(&str, RpcSupport, &str); 51] = [
     ("KV.Range", Built, ""),
     ("KV.Put", Built, ""),
     ("KV.DeleteRange", Built, ""),
     ("KV.Txn", Built, "[differences](../../COMPATIBILITY.md#transactions)"),
     ("KV.Compact", Built, "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
-    ("KV.RangeStream", Built, "as in etcd 3.7: in the order of the keys, without filters by revision"),
+    ("KV.RangeStream", Built, "as in etcd 3.7: key order only, no revision filters"),
     ("Watch.Watch", Built, "[differences](../../COMPATIBILITY.md#watches)"),
     ("Lease.LeaseGrant", Built, "[differences](../../COMPATIBILITY.md#leases)"),
     ("Lease.LeaseRevoke", Built, ""),
@@ -39,7 +39,7 @@ const METHODS: [(&str, RpcSupport, &str); 51] = [
     ("Cluster.MemberRemove", Built, "[differences](../../COMPATIBILITY.md#members)"),
     ("Cluster.MemberUpdate", Built, "[differences](../../COMPATIBILITY.md#members)"),
     ("Cluster.MemberPromote", Built, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Maintenance.Status", Built, "`dbSize` is the size of the history that is held, not of a file"),
+    ("Maintenance.Status", Built, "`dbSize` is the size of the retained history, not a file size"),
     ("Maintenance.Alarm", Built, "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
     ("Maintenance.HashKV", Built, "equal to Go etcd's checksum for the same history"),
     (
@@ -51,9 +51,9 @@ const METHODS: [(&str, RpcSupport, &str); 51] = [
     (
         "Maintenance.Defragment",
         Built,
-        "answers when the space of earlier compactions is free; the space is used again without this call",
+        "returns once the space from earlier compactions is freed; that space is reused even without this call",
     ),
-    ("Maintenance.Snapshot", Built, "a file that Go etcd's tools and members take, too"),
+    ("Maintenance.Snapshot", Built, "the file is compatible with Go etcd and its tools"),
     ("Maintenance.Downgrade", NotBuilt, ""),
     ("Auth.Authenticate", Built, ""),
     ("Auth.AuthEnable", Built, ""),
@@ -72,50 +72,47 @@ const METHODS: [(&str, RpcSupport, &str); 51] = [
     ("Auth.RoleDelete", Built, ""),
     ("Auth.RoleGrantPermission", Built, ""),
     ("Auth.RoleRevokePermission", Built, ""),
-    ("Health.Check", Built, "gRPC's own service, `grpc.health.v1`"),
+    ("Health.Check", Built, "the standard `grpc.health.v1` service"),
     ("Health.Watch", Built, ""),
 ];
 
-/// Paths, state and remark.
+/// Paths, support level and notes.
 const PATHS: [[&str; 3]; 8] = [
     [
-        "`/health`, `/livez`, `/readyz` and the checks below them, `/version`",
-        "built",
-        "also for `OPTIONS` and `HEAD`; Go etcd refuses `HEAD` on `/health`",
+        "`/health`, `/livez`, `/readyz` and their individual checks, `/version`",
+        "supported",
+        "also accept `OPTIONS` and `HEAD`; Go etcd rejects `HEAD` on `/health`",
     ],
     [
         "`/metrics`",
-        "built",
-        "etcd's names, [for what exists here](etcd-metrics.md); the text format of Prometheus, or OpenMetrics if the client asks for it",
+        "supported",
+        "[supported metrics](etcd-metrics.md) use etcd's names; Prometheus text format, or OpenMetrics on request",
     ],
-    ["`/quorate/`", "ours", "the cluster as this member sees it, in a browser; wherever `/metrics` is"],
+    ["`/quorate/`", "ours", "status page with this member's view of the cluster; served wherever `/metrics` is"],
     ["`/quorate/status`", "ours", "a member's role, term, indices and latest decisions, as JSON"],
-    ["`/quorate/journal`", "ours", "all that the member's journal holds of its decisions, for `quorate why`"],
+    ["`/quorate/journal`", "ours", "the member's complete decision journal, used by `quorate why`"],
     [
         "`/v3/…`, the JSON gateway",
-        "built",
-        "also `/v3beta/…`; `--enable-grpc-gateway=false` switches it off; also over WebSockets",
+        "supported",
+        "also served at `/v3beta/…` and over WebSockets; disable with `--enable-grpc-gateway=false`",
     ],
-    ["`/debug/…`", "not built", ""],
-    ["`/config/local/log`", "not built", ""],
+    ["`/debug/…`", "not supported", ""],
+    ["`/config/local/log`", "not supported", ""],
 ];
 
 pub(super) fn page() -> String {
     let methods = METHODS.map(|(name, state, remark)| {
         let state = match state {
-            Built => "built",
-            NotBuilt => "not built",
+            Built => "supported",
+            NotBuilt => "not supported",
         };
         [code(name), state.to_owned(), remark.to_owned()]
     });
     let paths = PATHS.map(|row| row.map(str::to_owned));
     format!(
-        "# etcd's RPCs and HTTP paths\n\n\
-         - **built**: same answers, error codes and error texts as etcd 3.5.16.\n\
-         - **not built**: the member answers `Unimplemented`, with a sentence.\n\n\
-         {}\n\
-         gRPC reflection is not served, as in etcd.\n\n\
-         ## HTTP\n\n{}",
+        "# etcd RPCs and HTTP paths\n\n- **supported**: same responses, error codes and error messages as etcd 3.5.16.\n- \
+         **not supported**: returns `Unimplemented` with an explanation.\n\n{}\ngRPC reflection is not served, as in \
+         etcd.\n\n## HTTP\n\n{}",
         table(["method", "state", "remark"], methods),
         table(["path", "state", "remark"], paths)
     )

@@ -3,7 +3,7 @@
 use super::table::{code, table};
 use zookeeper_wire::opcode;
 
-/// Name, number, and what differs from Java.
+/// Name, opcode and differences from Java.
 const OPERATIONS: [(&str, i32, &str); 30] = [
     ("create", opcode::CREATE, ""),
     ("delete", opcode::DELETE, ""),
@@ -22,7 +22,7 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
     (
         "reconfig",
         opcode::RECONFIG,
-        "needs `reconfigEnabled=true` on every server; RECONFIGDISABLED without it, and from a server that stands alone",
+        "requires `reconfigEnabled=true` on every server; returns RECONFIGDISABLED otherwise and in standalone mode",
     ),
     ("checkWatches", opcode::CHECK_WATCHES, ""),
     ("removeWatches", opcode::REMOVE_WATCHES, ""),
@@ -30,17 +30,18 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
     (
         "deleteContainer",
         opcode::DELETE_CONTAINER,
-        "UNIMPLEMENTED to clients: only the leader deletes containers. Java allows it without asking for permission",
+        "returns UNIMPLEMENTED to clients: only the leader deletes containers. Java allows it without a permission check",
     ),
-    ("createTTL", opcode::CREATE_TTL, "needs `extendedTypesEnabled=true`, as in Java"),
+    ("createTTL", opcode::CREATE_TTL, "requires `extendedTypesEnabled=true`, as in Java"),
     ("multiRead", opcode::MULTI_READ, ""),
     (
         "auth",
         opcode::AUTH,
-        "schemes `digest` (SHA1) and `ip`; AUTHFAILED for others, and beyond 64 names or 16 KiB of names for one connection",
+        "schemes `digest` (SHA1) and `ip`; returns AUTHFAILED for other schemes, and above 64 identities or 16 KiB of \
+         identities per connection",
     ),
     ("setWatches", opcode::SET_WATCHES, ""),
-    ("sasl", opcode::SASL, "**not built**: an answer without a token, as from a Java server without a login configuration"),
+    ("sasl", opcode::SASL, "**not supported**: replies without a token, like a Java server without a login configuration"),
     ("getEphemerals", opcode::GET_EPHEMERALS, ""),
     ("getAllChildrenNumber", opcode::GET_ALL_CHILDREN_NUMBER, ""),
     ("setWatches2", opcode::SET_WATCHES2, ""),
@@ -55,8 +56,8 @@ pub(super) fn page() -> String {
         [code(name), number.to_string(), remark.to_owned()]
     });
     format!(
-        "# ZooKeeper's operations\n\n\
-         Answers and errors are those of ZooKeeper 3.9.3. [Limits on size](../../COMPATIBILITY.md#requests-and-replies)\n\n{}",
+        "# ZooKeeper operations\n\nReplies and errors match ZooKeeper 3.9.3. See the [size \
+         limits](../../COMPATIBILITY.md#requests-and-replies).\n\n{}",
         table(["operation", "number", "here"], rows)
     )
 }

@@ -1,6 +1,5 @@
 //! Markdown tables.
 
-/// A table with these headings.
 pub(super) fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
     let line = |cells: &[String]| format!("| {} |\n", cells.join(" | "));
     let rule = vec!["---"; N].join("|");
@@ -8,7 +7,7 @@ pub(super) fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator
     format!("{}|{rule}|\n{rows}", line(&headings.map(str::to_owned)))
 }
 
-/// A name as it is typed.
+/// Formats `name` as inline code.
 pub(super) fn code(name: &str) -> String {
     format!("`{name}`")
 }
