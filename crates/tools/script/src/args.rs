@@ -8,41 +8,37 @@ use std::collections::VecDeque;
 use std::error::Error;
 use std::str::FromStr;
 
-/// The longest span.
+/// Maximum value of a duration argument.
 const SPAN_MAX: Duration = Duration::from_secs(3600);
 
-/// A command's arguments, taken one by one.
+/// A command's unconsumed arguments.
 pub struct Args<'a> {
     words: VecDeque<&'a str>,
     keys: VecDeque<(&'a str, &'a str)>,
 }
 
-/// An argument that a command cannot use.
+/// An invalid or missing argument.
 #[derive(Debug)]
 pub struct BadArgument {
-    /// What is there.
     given: String,
-    /// What would be right.
     wanted: &'static str,
 }
 
 impl fmt::Display for BadArgument {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} where {} was expected", self.given, self.wanted)
+        write!(f, "invalid argument {:?}: expected {}", self.given, self.wanted)
     }
 }
 
 impl Error for BadArgument {}
 
 impl BadArgument {
-    /// `given` is not what `wanted` says, as an error.
     pub(crate) fn boxed(given: &str, wanted: &'static str) -> Box<dyn Error> {
         Box::new(BadArgument { given: given.into(), wanted })
     }
 }
 
 impl<'a> Args<'a> {
-    /// The arguments of `command`.
     pub(crate) fn of(command: &'a Command) -> Args<'a> {
         let mut args = Args { words: VecDeque::new(), keys: VecDeque::new() };
         for argument in &command.arguments {
@@ -54,29 +50,29 @@ impl<'a> Args<'a> {
         args
     }
 
-    /// The next positional argument, if there is one.
+    /// Takes the next positional argument, if any.
     pub fn word(&mut self) -> Option<&'a str> {
         self.words.pop_front()
     }
 
-    /// The next positional argument.
+    /// Takes the next positional argument, or fails if there is none.
     pub fn needed(&mut self, wanted: &'static str) -> Result<&'a str, Box<dyn Error>> {
         self.word().ok_or_else(|| BadArgument::boxed("", wanted))
     }
 
-    /// The next positional argument, as a member.
+    /// Parses the next positional argument as a member id.
     pub fn node(&mut self) -> Result<NodeId, Box<dyn Error>> {
-        node(self.needed("a member")?)
+        node(self.needed("a member id")?)
     }
 
-    /// All positional arguments that are left, as members.
+    /// Parses all remaining positional arguments as member ids.
     pub fn nodes(&mut self) -> Result<Vec<NodeId>, Box<dyn Error>> {
         core::iter::from_fn(|| self.word()).map(node).collect()
     }
 
-    /// The next positional argument, as a span of time.
+    /// Parses the next positional argument as a duration.
     pub fn span(&mut self) -> Result<Duration, Box<dyn Error>> {
-        span(self.needed("a span such as 150ms or 2s")?)
+        span(self.needed("a duration such as 150ms or 2s")?)
     }
 
     /// The value of `key=…`, if given.
@@ -85,7 +81,7 @@ impl<'a> Args<'a> {
         self.keys.remove(at).map(|(_, value)| value)
     }
 
-    /// The value of `key=…` as a member, if given.
+    /// The value of `key=…` as a member id, if given.
     pub fn key_node(&mut self, key: &str) -> Result<Option<NodeId>, Box<dyn Error>> {
         self.key(key).map(node).transpose()
     }
@@ -95,32 +91,31 @@ impl<'a> Args<'a> {
         self.key(key).map(number).transpose()
     }
 
-    /// Any `key=value` that is left.
+    /// Takes the next remaining `key=value` argument.
     pub fn any_key(&mut self) -> Option<(&'a str, &'a str)> {
         self.keys.pop_front()
     }
 
-    /// Nothing may be left.
+    /// Fails if any argument is unconsumed.
     pub fn end(self) -> Result<(), Box<dyn Error>> {
         let key = self.keys.front().map(|(key, value)| format!("{key}={value}"));
         match self.words.front().map(|word| (*word).to_owned()).or(key) {
-            Some(left) => Err(BadArgument::boxed(&left, "the end of the command")),
+            Some(left) => Err(BadArgument::boxed(&left, "no further arguments")),
             None => Ok(()),
         }
     }
 }
 
-/// Reads a member's number.
+/// Parses a member id.
 pub(crate) fn node(word: &str) -> Result<NodeId, Box<dyn Error>> {
-    word.parse().map(NodeId).map_err(|_| BadArgument::boxed(word, "a member"))
+    word.parse().map(NodeId).map_err(|_| BadArgument::boxed(word, "a member id"))
 }
 
-/// Reads a number.
 pub(crate) fn number<T: FromStr>(word: &str) -> Result<T, Box<dyn Error>> {
     word.parse().map_err(|_| BadArgument::boxed(word, "a number"))
 }
 
-/// Reads `on` or `off`.
+/// Parses `on` or `off`.
 pub(crate) fn switch(word: &str) -> Result<bool, Box<dyn Error>> {
     match word {
         "on" => Ok(true),
@@ -129,24 +124,24 @@ pub(crate) fn switch(word: &str) -> Result<bool, Box<dyn Error>> {
     }
 }
 
-/// Reads a span such as `150ms` or `2s`, of an hour at most: nothing that a protocol does takes longer.
+/// Parses a duration such as `150ms` or `2s`. The maximum of one hour exceeds every protocol timeout.
 pub(crate) fn span(word: &str) -> Result<Duration, Box<dyn Error>> {
-    let bad = || BadArgument::boxed(word, "a span such as 150ms or 2s");
+    let bad = || BadArgument::boxed(word, "a duration such as 150ms or 2s");
     let (digits, unit) = match word.strip_suffix("ms") {
         Some(digits) => (digits, Duration::from_millis(1)),
         None => (word.strip_suffix('s').ok_or_else(bad)?, Duration::from_secs(1)),
     };
     let span = unit * digits.parse::<u32>().map_err(|_| bad())?;
-    if span > SPAN_MAX { Err(BadArgument::boxed(word, "an hour at most")) } else { Ok(span) }
+    if span > SPAN_MAX { Err(BadArgument::boxed(word, "at most one hour")) } else { Ok(span) }
 }
 
-/// Reads a span that is not over at once: a timer of no time would end for ever.
+/// Parses a nonzero duration. A timer with a zero interval would fire endlessly.
 pub(crate) fn interval(word: &str) -> Result<Duration, Box<dyn Error>> {
     let interval = span(word)?;
-    if interval.is_zero() { Err(BadArgument::boxed(word, "a span longer than nothing")) } else { Ok(interval) }
+    if interval.is_zero() { Err(BadArgument::boxed(word, "a nonzero duration")) } else { Ok(interval) }
 }
 
-/// Reads a link such as `1-2`.
+/// Parses a link such as `1-2`.
 pub(crate) fn link(word: &str) -> Result<(NodeId, NodeId), Box<dyn Error>> {
     let (a, b) = word.split_once('-').ok_or_else(|| BadArgument::boxed(word, "a link such as 1-2"))?;
     Ok((node(a)?, node(b)?))
@@ -162,6 +157,6 @@ mod tests {
         assert_eq!(span("2s").unwrap(), Duration::from_secs(2));
         assert!(span("2").is_err() && span("3601s").is_err() && interval("0ms").is_err());
         assert_eq!(link("1-2").unwrap(), (NodeId(1), NodeId(2)));
-        assert_eq!(link("1").unwrap_err().to_string(), "\"1\" where a link such as 1-2 was expected");
+        assert_eq!(link("1").unwrap_err().to_string(), "invalid argument \"1\": expected a link such as 1-2");
     }
 }

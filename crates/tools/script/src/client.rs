@@ -1,37 +1,35 @@
-//! Clients and their unanswered requests.
+//! Pending client requests.
 
 use consensus::{NodeId, Position, ReadId, SmallMap};
 
-/// The clients' unanswered requests.
 #[derive(Default)]
 pub(crate) struct UnansweredRequests {
-    /// Writes by the member that was asked and the position that they got in the log.
+    /// Writes, keyed by the client's member and the assigned log position.
     pub(crate) writes: SmallMap<(NodeId, Position), String>,
-    /// Writes that a follower passes on, and the observer whose client wants each.
+    /// Writes relayed by a follower, mapped to the originating observer.
     pub(crate) passed_on: SmallMap<(NodeId, bytes::Bytes), NodeId>,
-    /// Reads by the member that was asked.
+    /// Reads, keyed by the client's member and the read id.
     pub(crate) reads: SmallMap<(NodeId, ReadId), PendingRead>,
-    /// Reads that went into the log like writes, by the text of their entry.
+    /// Reads proposed as log entries, keyed by entry text.
     pub(crate) log_reads: SmallMap<String, PendingRead>,
-    /// How many reads there were.
+    /// Number of reads issued so far.
     pub(crate) count: u64,
 }
 
-/// A read that waits.
 #[derive(Clone, Copy)]
 pub(crate) struct PendingRead {
-    /// How many entries were committed when it arrived.
+    /// Number of committed entries when the read arrived.
     pub(crate) committed: usize,
 }
 
 impl UnansweredRequests {
-    /// The name of a new read.
+    /// Allocates a read id.
     pub(crate) fn new_read(&mut self) -> ReadId {
         self.count += 1;
         ReadId(self.count)
     }
 
-    /// `id`'s process is dead, and its clients' connections with it.
+    /// Drops the requests of member `id`, whose client connections closed when it exited.
     pub(crate) fn lose(&mut self, id: NodeId) {
         self.writes.retain(|&(member, _), _| member != id);
         self.reads.retain(|&(member, _), _| member != id);

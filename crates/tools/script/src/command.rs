@@ -1,4 +1,4 @@
-//! A command as it is written: `propose 1 "x=1"`, `run 2s`, `cut from=1 to=2`.
+//! Parser for script commands such as `propose 1 "x=1"`, `run 2s` and `cut from=1 to=2`.
 
 use core::fmt;
 use std::error::Error;
@@ -6,18 +6,16 @@ use std::error::Error;
 /// A command with its arguments.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Command {
-    /// What to do.
     pub name: String,
-    /// With what, in order.
     pub arguments: Vec<Argument>,
-    /// Whether it is in parentheses. Then its effects are not printed one by one.
+    /// Whether the command is in parentheses, which suppresses its output.
     pub silent: bool,
 }
 
 /// One argument of a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Argument {
-    /// A word, or several in quotes.
+    /// A bare word or a quoted string.
     Word(String),
     /// `key=value`
     Key(String, String),
@@ -26,7 +24,7 @@ pub enum Argument {
 /// A line that cannot be parsed as a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SyntaxError {
-    /// From where on it makes no sense.
+    /// The input from the position of the error.
     rest: String,
     wanted: &'static str,
 }
@@ -35,9 +33,9 @@ impl fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let SyntaxError { rest, wanted } = self;
         if rest.is_empty() {
-            write!(f, "the line ends where {wanted} was expected")
+            write!(f, "unexpected end of line: expected {wanted}")
         } else {
-            write!(f, "{rest:?} where {wanted} was expected")
+            write!(f, "syntax error at {rest:?}: expected {wanted}")
         }
     }
 }
@@ -45,7 +43,7 @@ impl fmt::Display for SyntaxError {
 impl Error for SyntaxError {}
 
 impl Command {
-    /// Reads a line of a golden script. It may stand in parentheses, which there keep it from printing, and a comment may follow.
+    /// Parses one line of a golden script. The command may be in parentheses and may be followed by a comment.
     pub fn read(line: &str) -> Result<Command, SyntaxError> {
         let mut reader = LineParser { rest: line.trim() };
         let silent = reader.take('(');
@@ -61,7 +59,7 @@ impl Command {
             if !spaced {
                 return Err(reader.wants("a space"));
             }
-            let word = reader.string("a word, key=value, or a text in quotes")?;
+            let word = reader.string("a word, key=value or a quoted string")?;
             arguments.push(if reader.take('=') {
                 let is_empty = reader.rest.is_empty() || reader.rest.starts_with([' ', '\t', ')']);
                 Argument::Key(word, if is_empty { String::new() } else { reader.string("a value")? })
@@ -102,7 +100,7 @@ impl LineParser<'_> {
         Some(next)
     }
 
-    /// A word of letters, digits and `_-./@`, or anything in quotes.
+    /// Parses a quoted string, or a bare word of letters, digits and `_-./@`.
     fn string(&mut self, wanted: &'static str) -> Result<String, SyntaxError> {
         let begins = |c: char| c.is_ascii_alphanumeric() || c == '_';
         match self.rest.chars().next() {
@@ -181,15 +179,15 @@ mod tests {
     #[test]
     fn what_cannot_be_read_is_named() {
         for (line, why) in [
-            ("", "the line ends where a command was expected"),
-            ("(run 2s", "the line ends where a closing parenthesis was expected"),
-            ("propose 1 <b>", "\"<b>\" where a word, key=value, or a text in quotes was expected"),
-            ("propose 1 \"x", "the line ends where a closing quote was expected"),
-            ("run \"2s\"\"3s\"", "\"\\\"3s\\\"\" where a space was expected"),
-            ("(run 2s) now", "\"now\" where the end of the line was expected"),
+            ("", "unexpected end of line: expected a command"),
+            ("(run 2s", "unexpected end of line: expected a closing parenthesis"),
+            ("propose 1 <b>", "syntax error at \"<b>\": expected a word, key=value or a quoted string"),
+            ("propose 1 \"x", "unexpected end of line: expected a closing quote"),
+            ("run \"2s\"\"3s\"", "syntax error at \"\\\"3s\\\"\": expected a space"),
+            ("(run 2s) now", "syntax error at \"now\": expected the end of the line"),
         ] {
             assert_eq!(Command::read(line).expect_err(line).to_string(), why);
         }
-        assert!(Command::read(r#"propose 1 "\q""#).expect_err("no such letter").to_string().contains(r"\n \r"));
+        assert!(Command::read(r#"propose 1 "\q""#).expect_err("invalid escape").to_string().contains(r"\n \r"));
     }
 }

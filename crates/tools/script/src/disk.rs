@@ -1,19 +1,19 @@
-//! A member's disk: what is written, what is synced, and the gap between the two.
+//! A simulated disk that distinguishes written from synced state.
 
 use crate::machine::Machine;
 use consensus::{Configuration, Entry, Persist, Position, Promise, Snapshot};
 use std::collections::VecDeque;
 
-/// A disk that syncs at once, or only when the script says so.
+/// A disk that syncs either immediately or on the `sync` command.
 #[derive(Default)]
 pub(crate) struct Disk {
-    /// What survives a loss of power.
+    /// State that survives power loss.
     pub(crate) synced: PromiseAndLog,
-    /// What the core believes to have written: `synced` and everything in `pending`.
+    /// State as the core sees it: `synced` plus `pending`.
     pub(crate) written: PromiseAndLog,
-    /// Written, in order, but not synced.
+    /// Unsynced writes, oldest first.
     pub(crate) pending: VecDeque<Persist>,
-    /// Whether `pending` waits for the command `sync`.
+    /// Whether writes stay pending until the `sync` command.
     pub(crate) manual: bool,
     /// The newest snapshot, always synced.
     pub(crate) snapshot: Option<SavedSnapshot>,
@@ -27,25 +27,23 @@ pub(crate) struct SavedSnapshot {
 }
 
 impl SavedSnapshot {
-    /// Of a state machine to which nothing was applied.
+    /// Returns a snapshot of an empty state machine.
     pub(crate) fn of_nothing(configuration: Configuration) -> SavedSnapshot {
         SavedSnapshot { stands_for: Snapshot { position: Position::ZERO, configuration }, machine: Machine::default() }
     }
 }
 
-/// The promise and the log on a disk.
+/// Hard state and log, as stored on disk.
 #[derive(Clone, Default)]
 pub struct PromiseAndLog {
-    /// The last promise.
     pub(crate) promise: Promise,
-    /// What the log begins after.
+    /// Position just before the first entry.
     pub(crate) base: Position,
-    /// The log.
     pub(crate) entries: Vec<Entry>,
 }
 
 impl Disk {
-    /// Takes a write, which `sync` makes durable.
+    /// Buffers a write until `sync` makes it durable.
     pub(crate) fn write(&mut self, persist: Persist) {
         self.written.change(&persist);
         self.pending.push_back(persist);
@@ -60,20 +58,20 @@ impl Disk {
         synced
     }
 
-    /// Power is lost: whatever was not synced is gone.
+    /// Discards all unsynced writes.
     pub(crate) fn lose_power(&mut self) {
         self.pending.clear();
         self.written = self.synced.clone();
     }
 
-    /// A snapshot is saved and the log up to and including index `cut` goes.
+    /// Saves a snapshot and compacts the log up to and including `compact_index`.
     pub(crate) fn save(&mut self, snapshot: SavedSnapshot, cut: u64) {
         self.snapshot = Some(snapshot);
         self.synced.cut_head(cut);
         self.written.cut_head(cut);
     }
 
-    /// A peer's snapshot takes the place of the whole log.
+    /// Replaces the entire log with a peer's snapshot.
     pub(crate) fn install(&mut self, snapshot: SavedSnapshot) {
         self.sync(usize::MAX);
         let base = snapshot.stands_for.position;
@@ -89,8 +87,8 @@ impl PromiseAndLog {
         self.entries.last().map_or(self.base, |entry| entry.position)
     }
 
-    /// Whether the log holds this very position, or once held it. Before an epoch's first entry (Zab's NEWLEADER): whether that epoch's
-    /// leader has shaped it.
+    /// Whether the log contains `position` or has compacted it. For index 0 of an epoch (Zab's NEWLEADER), whether the log was
+    /// synchronized with that epoch's leader.
     pub(crate) fn holds(&self, position: Position) -> bool {
         if position.index == 0 && position.epoch > 0 {
             return self.promise.current >= position.epoch;
@@ -98,12 +96,12 @@ impl PromiseAndLog {
         position <= self.base || self.entries.iter().any(|entry| entry.position == position)
     }
 
-    /// How many entries stand at or before `after`, in the order of the log.
+    /// Number of entries up to and including `after`.
     fn kept(&self, after: Position) -> usize {
         self.entries.iter().position(|entry| entry.position == after).map_or(0, |at| at + 1)
     }
 
-    /// What a write with this append would cut off.
+    /// Returns the entries that an append after `after` would truncate.
     pub(crate) fn cut_by(&self, after: Position) -> &[Entry] {
         &self.entries[self.kept(after)..]
     }
@@ -113,7 +111,7 @@ impl PromiseAndLog {
             self.promise = promise;
         }
         if let Some(append) = &persist.append {
-            assert!(append.after == self.base || self.holds(append.after), "a gap before {:?}", append.after);
+            assert!(append.after == self.base || self.holds(append.after), "log gap before {:?}", append.after);
             self.entries.truncate(self.kept(append.after));
             self.entries.extend(append.entries.iter().cloned());
         }

@@ -7,16 +7,16 @@ use consensus::{Entry, NodeId, Position, Promise, SmallMap};
 use core::fmt;
 use std::error::Error;
 
-/// A global record of what all members did. No single member could know all of it.
+/// Global history of the cluster, which no single member can observe.
 #[derive(Default)]
 pub(crate) struct InvariantChecker {
     /// Every committed entry, in order.
     committed: Vec<Entry>,
-    /// Who led each epoch.
+    /// The leader of each epoch.
     leaders: SmallMap<u64, NodeId>,
-    /// Whom each member voted for in each epoch.
+    /// Votes, keyed by voter and epoch.
     votes: SmallMap<(NodeId, u64), NodeId>,
-    /// The highest epoch that each member promised.
+    /// The highest epoch that each member has persisted.
     epochs: SmallMap<NodeId, u64>,
     /// The last position that was verified as synced on a quorum when a member reported it committed.
     secured: Position,
@@ -29,67 +29,51 @@ pub(crate) struct InvariantChecker {
 pub enum Violation {
     /// Two leaders in one epoch (Raft: Election Safety).
     TwoLeaders {
-        /// The epoch.
         epoch: u64,
-        /// Who led it first.
         first: NodeId,
-        /// Who leads it, too.
         second: NodeId,
     },
     /// Two votes in one epoch.
     TwoVotes {
-        /// Who voted.
         voter: NodeId,
-        /// When.
         epoch: u64,
     },
-    /// A promise was taken back.
+    /// A member's persisted epoch decreased.
     PromiseWentBack {
-        /// Whose.
         member: NodeId,
     },
-    /// A member's commit position went back.
+    /// A member's commit position decreased.
     CommitWentBack {
-        /// Whose.
         member: NodeId,
     },
-    /// Two members applied different entries in the same place (Raft: State Machine Safety).
+    /// Two members applied different entries at the same index (Raft: State Machine Safety).
     AppliedOtherwise {
-        /// Who applied what others did not.
         member: NodeId,
-        /// What it applied.
+        /// The entry that `member` applied.
         entry: Entry,
-        /// What was applied there before.
+        /// The entry previously applied at that index.
         before: Entry,
     },
-    /// Something is called committed that no quorum has synced.
+    /// A position was committed before a quorum had synced it.
     NotOnQuorum {
-        /// Who called it so.
         member: NodeId,
-        /// What.
         position: Position,
     },
     /// A new leader lacks a committed entry (Raft: Leader Completeness).
     LeaderLacks {
-        /// The leader.
         leader: NodeId,
-        /// What it lacks.
         entry: Entry,
     },
     /// Two logs hold different entries at one position (Raft: Log Matching).
     LogsDiffer {
-        /// Whose log.
         one: NodeId,
-        /// And whose.
         other: NodeId,
-        /// Where they hold the same position and differ at it or before it.
+        /// A position present in both logs. They differ at or before it.
         position: Position,
     },
-    /// A linearizable read missed what was committed when it arrived.
+    /// A linearizable read missed an entry that was committed before the read arrived.
     StaleRead {
-        /// Who answered.
         member: NodeId,
-        /// What it missed.
         entry: Entry,
     },
 }
@@ -98,21 +82,21 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let one = |entry: &Entry| words::entries(core::slice::from_ref(entry));
         match self {
-            Violation::TwoLeaders { epoch, first, second } => write!(f, "{first} and {second} both lead epoch {epoch}"),
+            Violation::TwoLeaders { epoch, first, second } => write!(f, "{first} and {second} are both leader in epoch {epoch}"),
             Violation::TwoVotes { voter, epoch } => write!(f, "{voter} voted twice in epoch {epoch}"),
-            Violation::PromiseWentBack { member } => write!(f, "{member} took its promise back"),
-            Violation::CommitWentBack { member } => write!(f, "the commit position of {member} went back"),
+            Violation::PromiseWentBack { member } => write!(f, "the persisted epoch of {member} decreased"),
+            Violation::CommitWentBack { member } => write!(f, "the commit position of {member} decreased"),
             Violation::AppliedOtherwise { member, entry, before } => {
-                write!(f, "{member} applied {}, others {}", one(entry), one(before))
+                write!(f, "{member} applied {}, but other members applied {}", one(entry), one(before))
             }
             Violation::NotOnQuorum { member, position } => {
-                write!(f, "{member} calls {position} committed, but no quorum has synced it")
+                write!(f, "{member} committed {position} before a quorum synced it")
             }
-            Violation::LeaderLacks { leader, entry } => write!(f, "{leader} leads without the committed {}", one(entry)),
+            Violation::LeaderLacks { leader, entry } => write!(f, "leader {leader} is missing committed entry {}", one(entry)),
             Violation::LogsDiffer { one, other, position } => {
-                write!(f, "{one} and {other} both hold {position}, but differ up to it")
+                write!(f, "the logs of {one} and {other} both contain {position}, but differ at or before it")
             }
-            Violation::StaleRead { member, entry } => write!(f, "{member} answered a read without the committed {}", one(entry)),
+            Violation::StaleRead { member, entry } => write!(f, "{member} served a stale read that misses committed entry {}", one(entry)),
         }
     }
 }
@@ -120,30 +104,30 @@ impl fmt::Display for Violation {
 impl Error for Violation {}
 
 impl InvariantChecker {
-    /// How many entries are committed.
+    /// Number of committed entries.
     pub(crate) fn committed(&self) -> usize {
         self.committed.len()
     }
 
-    /// The first committed entry that a machine which holds `count` entries lacks, of the first `upto`.
+    /// Among the first `upto` committed entries, returns the oldest one missing from a state machine that has applied `count`.
     pub(crate) fn missing(&self, count: usize, upto: usize) -> Option<&Entry> {
         self.committed[..upto].get(count)
     }
 
-    /// Of all that such a machine lacks, the newest that says something.
+    /// Like `missing`, but returns the newest such entry, preferring one with data.
     pub(crate) fn newest_missing(&self, count: usize, upto: usize) -> Option<&Entry> {
         let missing = self.committed[..upto].get(count..)?;
         missing.iter().rfind(|entry| !entry.data.is_empty()).or(missing.last())
     }
 
-    /// `member` has lost its disk, and with it whatever it had promised.
+    /// Clears the recorded hard state of a member that lost its disk.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.votes.retain(|(voter, _), _| *voter != member);
         self.epochs.remove(&member);
         self.disk_lost = true;
     }
 
-    /// `member` leads `epoch` with this log.
+    /// Checks Election Safety and Leader Completeness for a new leader.
     pub(crate) fn leads(&mut self, member: NodeId, epoch: u64, log: &PromiseAndLog) -> Result<(), Violation> {
         let first = *self.leaders.get_or_insert_with(epoch, || member);
         if first != member {
@@ -155,7 +139,7 @@ impl InvariantChecker {
         }
     }
 
-    /// `member` has synced this promise: what was not synced binds nobody.
+    /// Checks a hard state that `member` has synced. Unsynced hard state is not binding.
     pub(crate) fn promises(&mut self, member: NodeId, promise: &Promise) -> Result<(), Violation> {
         let epoch = self.epochs.get_or_default(member);
         if promise.epoch < *epoch {
@@ -170,7 +154,7 @@ impl InvariantChecker {
         Ok(())
     }
 
-    /// `member` applies `entry` as the one after its first `count`.
+    /// Checks State Machine Safety for `entry`, which `member` applies after `count` earlier entries.
     pub(crate) fn applies(&mut self, member: NodeId, count: usize, entry: &Entry) -> Result<(), Violation> {
         match self.committed.get(count) {
             Some(before) if before != entry => {
@@ -178,14 +162,14 @@ impl InvariantChecker {
             }
             Some(_) => Ok(()),
             None => {
-                assert_eq!(count, self.committed.len(), "{member} applies with a gap");
+                assert_eq!(count, self.committed.len(), "{member} skipped an entry when applying");
                 self.committed.push(entry.clone());
                 Ok(())
             }
         }
     }
 
-    /// `member` calls everything up to `position` committed, while it knows these members, and their synced logs are these.
+    /// Checks that a quorum of `members` has synced `position`, which `member` reports as committed.
     pub(crate) fn commits(
         &mut self,
         member: NodeId,
@@ -205,7 +189,7 @@ impl InvariantChecker {
     }
 }
 
-/// Logs that hold the same position are the same up to it.
+/// Checks Log Matching: logs that contain the same position are identical up to it.
 pub(crate) fn logs_match(logs: &SmallMap<NodeId, &PromiseAndLog>) -> Result<(), Violation> {
     for (&one, a) in logs {
         for (&other, b) in logs.range(one..).skip(1) {

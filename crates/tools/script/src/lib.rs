@@ -1,96 +1,98 @@
-//! Golden scripts for any consensus protocol.
+//! Golden scripts for consensus protocols.
 //!
-//! A script is a story that is checked: commands, and below `---` what they brought about. The file's name is the claim, the
-//! comments are the argument. `tests/scripts/` holds them; `UPDATE_GOLDENFILES=1 cargo test -p script` writes the outputs anew, to be
-//! *read* before they are kept.
+//! A script is a list of commands, with their expected output below `---`. The file name states the property under test, and the
+//! comments explain the scenario. Scripts live in `tests/scripts/`. `UPDATE_GOLDENFILES=1 cargo test -p script` regenerates the
+//! output; *review* the diff before committing it.
 //!
 //! ```text
-//! # Three followers, nobody leads. The timer of 1 ends first.
+//! # Three followers and no leader. The election timer of 1 fires first.
 //! cluster 3 election=150ms heartbeat=50ms prevote=off 1=150ms 2=220ms 3=290ms
 //! expire 1
 //! ---
 //! at 150 ms
-//! 1: stood for election in term 1: no leader for 150 ms
+//! 1: started an election in term 1: no leader for 150 ms
 //! 1 is a candidate in term 1
-//! 1 syncs term 1; its vote for 1
-//! 1 sends 2, 3: RequestVote term 1, log ends (0, 0)
+//! 1 syncs term 1; vote for 1
+//! 1 sends to 2, 3: RequestVote term 1, last entry (0, 0)
 //! ```
 //!
-//! # The world
+//! # Execution model
 //!
-//! Members run the true protocol, everything around them belongs to the script. There is one clock, which only `advance`, `run` and
-//! `expire` move. A message stays under way until the script delivers it; a disk syncs at once unless the script takes that over;
-//! the state machine remembers the newest command, which is what a read returns.
+//! Members run the production protocol code, and the script controls their environment. There is a single clock, moved only by
+//! `advance`, `run` and `expire`. A message stays in flight until the script delivers it. Disks sync immediately unless set to
+//! `manual`. The state machine stores the latest command, which reads return.
 //!
-//! # The commands
+//! # Commands
 //!
-//! | to set the scene | |
+//! | Setup | |
 //! |---|---|
-//! | `cluster 3 [key=value…]` | members 1 to 3, all followers. `1=150ms` sets how long exactly 1 waits for a leader; otherwise later members wait longer. Raft: `election=1000ms heartbeat=100ms prevote=off checkquorum=off lease=off early=off leasereads=on inflight=2 bytes=64 cache=64`. Zab: `observers=1 masters=on tick=2000ms init=10 sync=5 finalize=200ms early=off history=64 group.1="1:2:3" weight.1=0` |
-//! | `log 1 1x3 4x2 [term=5]` (Zab: `epoch=5`) | before anything has happened: the log of 1 holds three entries of term 1, then two of term 4 |
-//! | `disk 1 manual` / `instant` | whether writes of 1 wait for the command `sync` |
+//! | `cluster 3 [key=value…]` | creates followers 1 to 3. `1=150ms` fixes the election timer of 1; by default, higher ids wait longer. Raft: `election=1000ms heartbeat=100ms prevote=off checkquorum=off lease=off early=off leasereads=on inflight=2 bytes=64 cache=64`. Zab: `observers=1 masters=on tick=2000ms init=10 sync=5 finalize=200ms early=off history=64 group.1="1:2:3" weight.1=0` |
+//! | `log 1 1x3 4x2 [term=5]` (Zab: `epoch=5`) | sets the initial log of 1: three entries of term 1, then two of term 4 |
+//! | `disk 1 manual` / `instant` | selects whether writes on 1 wait for the `sync` command |
 //!
-//! | to let things happen | |
+//! | Time and I/O | |
 //! |---|---|
-//! | `advance 150ms` | time passes; timers end in order; messages stay under way |
-//! | `run 2s` | time passes, and messages arrive as they are sent |
-//! | `expire 1` | time passes until a timer of 1 ends and it acts |
-//! | `deliver [from=1] [to=2] [Name] [count=1]` | delivers what is under way now, not what follows from it: one hop |
-//! | `drop [from=1] [to=2] [Name] [count=1]` | loses it |
-//! | `copy [from=1] [to=2] [Name] [count=1]` | doubles it; the copies come last |
-//! | `stabilize` | delivers everything, and what follows from it |
-//! | `sync 1 [count=1]` | the disk of 1 syncs its writes, or the oldest so many |
+//! | `advance 150ms` | advances the clock and fires timers in order; messages stay in flight |
+//! | `run 2s` | advances the clock and delivers messages immediately |
+//! | `expire 1` | advances the clock until a timer of 1 fires and has an effect |
+//! | `deliver [from=1] [to=2] [Name] [count=1]` | delivers the messages now in flight, but not those that they trigger |
+//! | `drop [from=1] [to=2] [Name] [count=1]` | drops in-flight messages |
+//! | `copy [from=1] [to=2] [Name] [count=1]` | duplicates in-flight messages; the copies are queued last |
+//! | `stabilize` | delivers messages until none are in flight |
+//! | `sync 1 [count=1]` | syncs all pending writes of 1, or the oldest `count` |
 //!
-//! | to ask for something | |
+//! | Requests | |
 //! |---|---|
-//! | `propose 1 "x"` | a client of 1 writes; a follower forwards |
-//! | `read 1 [mode=index]` | a client of 1 reads: through the protocol, through the `log`, or from what 1 has (`local`) |
-//! | `transfer 1 2` | 1 is to hand leadership to 2 |
-//! | `change 1 "add 4"` | leader 1 is to change the members: `add`, `learn`, `remove`; several with commas between, and then `end` |
-//! | `join 4 [timer=…]` | a process starts that is to become a member |
-//! | `snapshot 1 [cut=3]` | 1 saves a snapshot and cuts its log up to there |
+//! | `propose 1 "x"` | sends a write to 1; a follower forwards it |
+//! | `read 1 [mode=index]` | reads from 1 with read index, through the `log`, or from `local` state |
+//! | `transfer 1 2` | requests a leadership transfer from 1 to 2 |
+//! | `change 1 "add 4"` | proposes a membership change on leader 1: `add`, `learn` or `remove`. A comma-separated list enters joint consensus, and `end` leaves it |
+//! | `join 4 [timer=…]` | starts the process of a new member |
+//! | `snapshot 1 [cut=3]` | takes a snapshot on 1 and compacts its log up to `cut` |
 //!
-//! | to break and mend | |
+//! | Faults and recovery | |
 //! |---|---|
-//! | `cut 1-2` / `cut from=1 to=2` | what is sent there is lost; also what is under way. No member is notified |
-//! | `isolate 5`, `partition "1 2" "3 4 5"`, `links 1-2 2-3` | many cuts at once; `links` leaves only these |
-//! | `heal [1-2]` | mends all links, or these |
-//! | `refuse 1 at 2 3` | 2 and 3 find that nobody listens at 1's address |
-//! | `crash 1` | power loss: what was not synced is gone. No member is notified |
-//! | `kill 1` | the process dies, and every member that can reach its address finds nobody there |
-//! | `wipe 1` | the disk is lost. Started again, 1 believes that it was never there |
-//! | `restart 1 [timer=…] [key=value…]` | starts it from what its disk holds, with new settings if any are given |
-//! | `pause 1` / `resume 1` | the process is stopped and takes no step; what is sent to it waits |
+//! | `cut 1-2` / `cut from=1 to=2` | drops all messages on the link, including those in flight. No member is notified |
+//! | `isolate 5`, `partition "1 2" "3 4 5"`, `links 1-2 2-3` | cut several links at once; `links` keeps only the listed ones |
+//! | `heal [1-2]` | heals the given links, or all of them |
+//! | `refuse 1 at 2 3` | reports to 2 and 3 that their connections to 1 were refused |
+//! | `crash 1` | simulates power loss, discarding unsynced writes. No member is notified |
+//! | `kill 1` | kills the process; every member that can reach its address gets "connection refused" |
+//! | `wipe 1` | erases the disk, so that 1 restarts with no state |
+//! | `restart 1 [timer=…] [key=value…]` | restarts 1 from its disk, optionally with new settings |
+//! | `pause 1` / `resume 1` | pauses or resumes the process; messages to a paused member are queued |
 //!
-//! | to look | |
+//! | Inspection | |
 //! |---|---|
-//! | `status [1…]` | role, term, vote, log's end, commit and applied position |
-//! | `show [1…]` | the logs |
-//! | `members [1…]` | who counts, as each of them sees it |
-//! | `pending` | what is under way |
-//! | `table 1` | Raft: what leader 1 knows of its followers |
+//! | `status [1…]` | role, term, vote, and the last, committed and applied positions |
+//! | `show [1…]` | log entries |
+//! | `members [1…]` | each member's view of the membership |
+//! | `pending` | in-flight messages |
+//! | `table 1` | Raft: follower progress tracked by leader 1 |
 //!
-//! # What it prints
+//! # Output
 //!
-//! `1 → 2 …` arrived, with what follows from it below; `1 ✗ 2 …` was lost; `1 sends 2: …` is under way; `1: …` is the protocol's own
-//! reason. Heartbeats that change nothing are counted in one line at the end. `(command)` runs without printing. After every command the
-//! runner checks that the protocol's promises hold ([`Violation`]) and fails the script if not, with what led there.
+//! `1 → 2 …` is a delivered message, with its effects indented below. `1 ✗ 2 …` is a dropped message, `1 sends to 2: …` is a
+//! message in flight, and `1: …` is a protocol decision. Heartbeats with no effect are summarized in one line at the end.
+//! `(command)` runs silently. After every command, the runner checks the protocol's invariants. A [`Violation`] fails the script
+//! and prints the output that led to it.
 //!
 //! # Recording
 //!
-//! A [`Player`] runs the same commands and keeps what everything looked like after each message, each timer and each command ([`RecordedStep`]). Of a
-//! `(command)` it keeps the end and the members' reasons. `quorate lab` shows that in a browser. What a script prints is the same with and without it.
+//! A [`Player`] runs the same commands and captures a [`RecordedStep`] after each message, timer and command. For a silent
+//! `(command)`, it keeps the final state and the members' decisions. `quorate lab` displays recordings in a browser. Recording
+//! does not affect a script's output.
 //!
-//! # Links that are lost as a whole
+//! # Connection-oriented links
 //!
-//! Zab opens and closes the link between a leader and its learner itself. What was under way over it is lost with it, and both sides hear
-//! of that: when one closes it, when the other's process was killed or started anew, and when a path that was cut is mended.
+//! Zab explicitly opens and closes the connection between a leader and a learner. When the connection breaks, its in-flight
+//! messages are lost and both sides are notified. This happens when either side closes it, when the peer is killed or restarted,
+//! and when a cut link is healed.
 //!
-//! # Another protocol
+//! # Adding a protocol
 //!
-//! Everything above is written for any [`Protocol`]; what is Raft's own lives in `raft/`, what is Zab's in `zab/`. A protocol names its messages, tells them in plain
-//! words, starts a member from a disk image, and may bring commands of its own.
-//!
+//! The runner is generic over [`Protocol`], which is implemented in `raft/` and `zab/`. An implementation names and formats its
+//! messages, starts a member from a disk image, and may add commands.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A state machine that remembers what it was given.
+//! A minimal state machine for scripts.
 
 use crate::members::ClusterMembership;
 use crate::zab;
@@ -6,21 +6,19 @@ use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
 use std::error::Error;
 
-/// Counts the entries applied and keeps the newest command, which is what a read returns.
+/// Counts applied entries and stores the latest command, which reads return.
 #[derive(Clone, Default)]
 pub(crate) struct Machine {
     /// The last entry applied.
     pub(crate) applied: Position,
-    /// How many entries were applied, from the log's beginning.
+    /// Total number of applied entries.
     pub(crate) count: usize,
-    /// The newest command that said something.
+    /// The latest command that is neither a no-op nor a read.
     pub(crate) newest: Option<Bytes>,
-    /// Who is a member.
     pub(crate) members: ClusterMembership,
 }
 
 impl Machine {
-    /// Applies one entry.
     pub(crate) fn apply(&mut self, entry: &Entry) -> Result<(), Box<dyn Error>> {
         self.applied = entry.position;
         self.count += 1;

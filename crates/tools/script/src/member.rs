@@ -1,4 +1,4 @@
-//! One member: its core, its disk, its state machine.
+//! A simulated member: protocol core, disk and state machine.
 
 use crate::disk::{Disk, SavedSnapshot};
 use crate::machine::Machine;
@@ -7,36 +7,34 @@ use crate::protocol::{Protocol, RecoveredState};
 use consensus::{Configuration, Consensus, Instant, NodeId, Position, Role};
 use core::time::Duration;
 
-/// A member, running or not.
 pub(crate) struct Member<P: Protocol> {
     pub(crate) id: NodeId,
-    /// `None` while its process is dead.
+    /// `None` while the process is down.
     pub(crate) core: Option<P::Core>,
-    /// A stopped process: alive, but it takes no step.
+    /// A paused process is alive but takes no steps.
     pub(crate) paused: bool,
     pub(crate) disk: Disk,
     pub(crate) machine: Machine,
-    /// A peer's snapshot that has arrived, not yet in force.
+    /// A snapshot received from a peer but not yet installed.
     pub(crate) arrived: Option<SavedSnapshot>,
-    /// What it keeps beside promise and log.
+    /// Protocol-specific persistent state besides the hard state and the log.
     pub(crate) kept: P::Kept,
-    /// How it is set up.
     pub(crate) settings: P::Settings,
-    /// How long exactly it waits for a leader.
+    /// Fixed election timeout, without randomization.
     pub(crate) timer: Duration,
-    /// Grows with every start of its process.
+    /// Incremented on every process start.
     pub(crate) incarnation: u64,
-    /// What it last said of itself.
+    /// The last role that the core reported.
     pub(crate) role: Role,
     pub(crate) epoch: u64,
-    /// The last epoch that it was seen to lead.
+    /// The last epoch in which this member was observed as leader.
     pub(crate) led: Option<u64>,
-    /// What it last knew to be committed.
+    /// The last commit position that the core reported.
     pub(crate) committed: Position,
 }
 
 impl<P: Protocol> Member<P> {
-    /// A member that has never run.
+    /// Creates a member without starting it.
     pub(crate) fn new(id: NodeId, settings: P::Settings, timer: Duration) -> Member<P> {
         Member {
             id,
@@ -56,7 +54,8 @@ impl<P: Protocol> Member<P> {
         }
     }
 
-    /// Starts its process from what its disk holds. The state machine begins with the last snapshot, or with the founders.
+    /// Starts the process from its disk. The state machine is restored from the last snapshot, or starts empty with the initial
+    /// membership.
     pub(crate) fn start(&mut self, now: Instant, configuration: &Configuration) {
         let nothing = || Machine { members: ClusterMembership::founders(configuration), ..Machine::default() };
         self.machine = self.disk.snapshot.as_ref().map_or_else(nothing, |saved| saved.machine.clone());
@@ -80,26 +79,26 @@ impl<P: Protocol> Member<P> {
         self.core = Some(core);
     }
 
-    /// Whether it takes steps.
+    /// Whether the process is alive and not paused.
     pub(crate) fn runs(&self) -> bool {
         self.core.is_some() && !self.paused
     }
 
-    /// Its core. Panics if its process is dead, which the commands have asked.
+    /// Returns the protocol core. Panics if the process is down, which callers check first.
     pub(crate) fn core(&self) -> &P::Core {
-        self.core.as_ref().expect("the process runs")
+        self.core.as_ref().expect("member is running")
     }
 
-    /// What it is, in words.
+    /// Describes the member's role, as a phrase that follows its id.
     pub(crate) fn tell(&self) -> String {
         let (epoch, word) = (self.epoch, P::EPOCH);
         match self.role {
             _ if self.core.is_none() => "is down".into(),
-            Role::Leader => format!("leads {word} {epoch}"),
+            Role::Leader => format!("is leader in {word} {epoch}"),
             Role::Follower { leader: Some(leader) } => format!("follows {leader} in {word} {epoch}"),
-            Role::Follower { leader: None } => format!("follows nobody in {word} {epoch}"),
-            Role::Learner { leader: Some(leader) } => format!("learns from {leader} in {word} {epoch}"),
-            Role::Learner { leader: None } => format!("learns from nobody in {word} {epoch}"),
+            Role::Follower { leader: None } => format!("is a follower with no leader in {word} {epoch}"),
+            Role::Learner { leader: Some(leader) } => format!("is a learner following {leader} in {word} {epoch}"),
+            Role::Learner { leader: None } => format!("is a learner with no leader in {word} {epoch}"),
             Role::PreCandidate => format!("is a pre-candidate in {word} {epoch}"),
             Role::Candidate => format!("{} in {word} {epoch}", P::CANDIDATE),
         }

@@ -1,4 +1,4 @@
-//! The members, as the state machine keeps them.
+//! Cluster membership, as stored in the state machine.
 
 use crate::args::{self, BadArgument};
 use crate::words;
@@ -7,22 +7,21 @@ use core::fmt;
 use std::collections::BTreeSet;
 use std::error::Error;
 
-/// The members, and which of them vote.
+/// Voters and learners, possibly in a joint configuration.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct ClusterMembership {
-    /// The configuration.
+    /// The current configuration, or the incoming one during joint consensus.
     pub(crate) new: Configuration,
-    /// While several members change at once: the voters of before, who decide as well.
+    /// The outgoing voters during joint consensus, otherwise empty.
     pub(crate) old: BTreeSet<NodeId>,
 }
 
 impl ClusterMembership {
-    /// Those who make a cluster.
     pub(crate) fn founders(configuration: &Configuration) -> ClusterMembership {
         ClusterMembership { new: configuration.clone(), old: BTreeSet::new() }
     }
 
-    /// Applies a change as scripts write it: `add 4`, `learn 4`, `remove 4`, several of them with commas between, or `end`.
+    /// Applies a change in script syntax: `add 4`, `learn 4`, `remove 4`, a comma-separated list of these, or `end`.
     pub(crate) fn change(&mut self, change: &str) -> Result<(), Box<dyn Error>> {
         let before = core::mem::take(&mut self.old);
         if change == "end" {
@@ -31,7 +30,7 @@ impl ClusterMembership {
         let old = if before.is_empty() { self.new.voters.clone() } else { before };
         let parts: Vec<&str> = change.split(", ").collect();
         for part in &parts {
-            let wrong = || BadArgument::boxed(part, "add, learn or remove and a member");
+            let wrong = || BadArgument::boxed(part, "add, learn or remove, followed by a member id");
             let (verb, member) = part.split_once(' ').ok_or_else(wrong)?;
             let member = args::node(member)?;
             self.new.voters.remove(&member);
@@ -49,14 +48,14 @@ impl ClusterMembership {
         Ok(())
     }
 
-    /// The members as one configuration, for callers that can hold only one. Old voters that are no longer voters become learners.
+    /// Flattens the membership into a single configuration. Outgoing voters that are not in the new one become learners.
     pub(crate) fn configuration(&self) -> Configuration {
         let mut configuration = self.new.clone();
         configuration.learners.extend(self.old.difference(&self.new.voters));
         configuration
     }
 
-    /// Whether those for whom `holds` is true decide.
+    /// Whether the members that satisfy `predicate` form a quorum, in both configurations if joint.
     pub(crate) fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         let old = || Configuration::of(self.old.iter().copied()).is_quorum(&holds);
         self.new.is_quorum(&holds) && (self.old.is_empty() || old())
@@ -66,11 +65,11 @@ impl ClusterMembership {
 impl fmt::Display for ClusterMembership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let or_nobody = |members: &BTreeSet<NodeId>| {
-            if members.is_empty() { "nobody".into() } else { words::nodes(members.iter().copied()) }
+            if members.is_empty() { "none".into() } else { words::nodes(members.iter().copied()) }
         };
         write!(f, "voters {}", or_nobody(&self.new.voters))?;
         if !self.old.is_empty() {
-            write!(f, " and, by themselves, {}", or_nobody(&self.old))?;
+            write!(f, "; outgoing voters {}", or_nobody(&self.old))?;
         }
         if self.new.learners.is_empty() { Ok(()) } else { write!(f, "; learners {}", or_nobody(&self.new.learners)) }
     }

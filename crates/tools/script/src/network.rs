@@ -1,4 +1,4 @@
-//! Messages in flight, and which links are cut.
+//! In-flight messages and cut links.
 
 use crate::disk::SavedSnapshot;
 use crate::protocol::Protocol;
@@ -6,11 +6,11 @@ use consensus::{NodeId, SmallSet};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-/// The network between the members: nothing arrives unless the script lets it.
+/// A simulated network that delivers messages only on script commands.
 pub(crate) struct Network<P: Protocol> {
-    /// What is under way, oldest first.
+    /// In-flight messages, oldest first.
     flights: VecDeque<InFlight<P>>,
-    /// Directed links that lose everything.
+    /// Directed links that drop all messages.
     cut: SmallSet<(NodeId, NodeId)>,
 }
 
@@ -19,9 +19,9 @@ pub(crate) struct InFlight<P: Protocol> {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
     pub(crate) message: P::Message,
-    /// What goes with it.
+    /// Protocol-specific data sent with the message.
     pub(crate) beside: P::Beside,
-    /// A snapshot's bytes, if the message announces one.
+    /// The snapshot payload of a snapshot message.
     pub(crate) snapshot: Option<SavedSnapshot>,
     /// The message as text, if the run is being recorded.
     pub(crate) text: Option<Rc<str>>,
@@ -36,28 +36,27 @@ impl<P: Protocol> Clone for InFlight<P> {
 }
 
 impl<P: Protocol> Network<P> {
-    /// A network without cuts.
+    /// Creates a fully connected network.
     pub(crate) fn new() -> Network<P> {
         Network { flights: VecDeque::new(), cut: SmallSet::new() }
     }
 
-    /// Whether what `from` sends can reach `to`.
     pub(crate) fn carries(&self, from: NodeId, to: NodeId) -> bool {
         !self.cut.contains(&(from, to))
     }
 
-    /// Puts a message under way. The caller has asked `carries`.
+    /// Queues a message. The caller must have checked `can_reach`.
     pub(crate) fn send(&mut self, flight: InFlight<P>) {
         self.flights.push_back(flight);
     }
 
-    /// Takes the oldest message that `wanted` wants.
+    /// Removes the oldest message that matches `predicate`.
     pub(crate) fn take(&mut self, wanted: impl Fn(&InFlight<P>) -> bool) -> Option<InFlight<P>> {
         let at = self.flights.iter().position(wanted)?;
         self.flights.remove(at)
     }
 
-    /// Takes every message that `wanted` wants, oldest first.
+    /// Removes all messages that match `predicate`, oldest first.
     pub(crate) fn take_all(&mut self, wanted: impl Fn(&InFlight<P>) -> bool) -> Vec<InFlight<P>> {
         let mut taken = Vec::new();
         while let Some(flight) = self.take(&wanted) {
@@ -66,22 +65,22 @@ impl<P: Protocol> Network<P> {
         taken
     }
 
-    /// What is under way, oldest first.
+    /// Iterates over the in-flight messages, oldest first.
     pub(crate) fn flights(&self) -> impl Iterator<Item = &InFlight<P>> {
         self.flights.iter()
     }
 
-    /// Directed links that lose everything.
+    /// Iterates over the cut links as `(from, to)`.
     pub(crate) fn cuts(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
         self.cut.iter().copied()
     }
 
-    /// From now on nothing gets from `from` to `to`. What was under way there is still taken out by the caller.
+    /// Cuts one direction of a link. The caller must drop the messages already in flight on it.
     pub(crate) fn cut(&mut self, from: NodeId, to: NodeId) {
         self.cut.insert((from, to));
     }
 
-    /// The link from `from` to `to` works again.
+    /// Restores one direction of a link.
     pub(crate) fn heal(&mut self, from: NodeId, to: NodeId) {
         self.cut.remove(&(from, to));
     }

@@ -17,16 +17,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Runs commands and records their steps.
 pub trait Player {
-    /// Runs a command. Returns what there was to see, and what ended it early.
+    /// Runs a command and returns the recorded steps, even if it fails partway.
     fn run(&mut self, command: &Command) -> (Vec<RecordedStep>, Result<(), ScriptFailure>);
 }
 
-/// Raft.
+/// Creates a player for Raft.
 pub fn on_raft(bounds: ScriptLimits) -> Box<dyn Player> {
     watched::<Raft>(bounds)
 }
 
-/// ZooKeeper's Fast Leader Election and Zab.
+/// Creates a player for ZooKeeper's Fast Leader Election and Zab.
 pub fn on_zab(bounds: ScriptLimits) -> Box<dyn Player> {
     watched::<Zab>(bounds)
 }
@@ -52,16 +52,17 @@ impl<P: Protocol> Player for Runner<P> {
         let outcome = match outcome {
             Ok(outcome) => outcome.map_err(|error| ScriptFailure {
                 broken: error.is::<Violation>() || error.is::<BusyLoop>(),
-                // No protocol survives that. An etcd member that lost its disk is kept from voting (DESIGN 11).
+                // No protocol tolerates lost hard state. In production, an etcd member that lost its disk is barred from voting
+                // (DESIGN 11).
                 text: if error.is::<Violation>() && self.world.ghost.disk_lost {
-                    format!("{error}: a disk was lost, and its member voted as if it had never promised anything")
+                    format!("{error}: a member lost its disk and then voted without its previous state")
                 } else {
                     error.to_string()
                 },
             }),
             Err(panic) => {
                 let said = panic.downcast_ref::<String>().cloned().or_else(|| Some((*panic.downcast_ref::<&str>()?).to_owned()));
-                Err(ScriptFailure { broken: true, text: said.unwrap_or_else(|| "a member stopped".into()) })
+                Err(ScriptFailure { broken: true, text: said.unwrap_or_else(|| "a member panicked".into()) })
             }
         };
         (scenes, outcome)
@@ -71,22 +72,22 @@ impl<P: Protocol> Player for Runner<P> {
 /// The error that ended a script early.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ScriptFailure {
-    /// Whether a promise of the protocol was broken, which is a bug. Else the command cannot be.
+    /// `true` for an invariant violation, which is a bug. `false` for an invalid command or an exceeded limit.
     pub broken: bool,
-    /// What went wrong.
+    /// The error message.
     pub text: String,
 }
 
 /// Resource limits for a script.
 #[derive(Clone, Copy, Debug)]
 pub struct ScriptLimits {
-    /// Simulated time in all.
+    /// Maximum simulated time.
     pub span: Duration,
-    /// Messages and timers in all.
+    /// Maximum number of delivered messages and fired timers.
     pub steps: u64,
-    /// The length of all scenes as JSON, more or less.
+    /// Maximum estimated size of the recording as JSON.
     pub bytes: usize,
-    /// The real-time deadline, after which the caller waits no longer.
+    /// Wall-clock deadline.
     pub until: std::time::Instant,
 }
 
@@ -119,11 +120,11 @@ impl fmt::Display for LimitExceeded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LimitExceeded::Time(span) => {
-                write!(f, "a script may last {} simulated seconds, and this one is longer", span.as_secs())
+                write!(f, "script exceeds the limit of {} simulated seconds", span.as_secs())
             }
-            LimitExceeded::Steps(steps) => write!(f, "a script may have {steps} messages and timers, and this one has more"),
-            LimitExceeded::Bytes(bytes) => write!(f, "a script may show {} MB, and this one shows more", bytes >> 20),
-            LimitExceeded::Patience => write!(f, "this script takes too long; a shorter one is played"),
+            LimitExceeded::Steps(steps) => write!(f, "script exceeds the limit of {steps} messages and timers"),
+            LimitExceeded::Bytes(bytes) => write!(f, "recording exceeds the limit of {} MB", bytes >> 20),
+            LimitExceeded::Patience => write!(f, "script timed out; try a shorter script"),
         }
     }
 }
@@ -142,16 +143,16 @@ mod tests {
     }
 
     fn play(stage: &mut dyn Player, line: &str) -> (Vec<RecordedStep>, Result<(), ScriptFailure>) {
-        stage.run(&Command::read(line).expect("a command"))
+        stage.run(&Command::read(line).expect("valid command"))
     }
 
-    /// Runs commands that are right, and returns what the last one showed.
+    /// Runs commands that must succeed, and returns the frames of the last one.
     fn scenes(stage: &mut dyn Player, lines: &[&str]) -> Vec<RecordedStep> {
         let mut last = Vec::new();
         for line in lines {
             let (scenes, outcome) = play(stage, line);
             assert_eq!(outcome, Ok(()), "{line}");
-            assert!(!scenes.is_empty(), "{line} shows how things stand");
+            assert!(!scenes.is_empty(), "{line} recorded no frame");
             last = scenes;
         }
         last
@@ -169,7 +170,7 @@ mod tests {
         assert_eq!(asked, [(1, 2, Some(true)), (1, 3, Some(true))]);
         assert_eq!(votes[1].members[2].vote, Some(1));
         let led = scenes(stage.as_mut(), &["stabilize"]);
-        let end = led.last().expect("some");
+        let end = led.last().expect("last frame");
         assert_eq!(
             (end.members[0].role, end.members[1].follows, end.members[2].log[0].committed),
             (ShownRole::Leader, Some(1), true)
@@ -185,10 +186,10 @@ mod tests {
         assert_eq!(moved, [(1, None), (1, Some(false))], "{crash:?}");
         let cut = scenes(stage.as_mut(), &["cut 1-3"]);
         assert_eq!((cut.len(), cut[0].cut.len()), (1, 2));
-        // Heartbeats that change nothing are shown a few times, and counted.
+        // Heartbeats with no effect are recorded a few times, then only counted.
         let hum = scenes(stage.as_mut(), &["cluster 3", "run 2s", "run 5s"]);
         assert!(
-            hum.len() < 20 && hum.last().is_some_and(|scene| scene.lines.concat().contains("Heartbeat arrived")),
+            hum.len() < 20 && hum.last().is_some_and(|scene| scene.lines.concat().contains("Heartbeat delivered")),
             "{}",
             hum.len()
         );
@@ -211,7 +212,7 @@ mod tests {
             (ScriptLimits { span: Duration::from_secs(9), ..bounds() }, "9 simulated seconds"),
             (ScriptLimits { steps: 50, ..bounds() }, "50 messages and timers"),
             (ScriptLimits { bytes: 1 << 20, ..bounds() }, "1 MB"),
-            (ScriptLimits { until: std::time::Instant::now(), ..bounds() }, "takes too long"),
+            (ScriptLimits { until: std::time::Instant::now(), ..bounds() }, "timed out"),
         ] {
             let mut stage = on_zab(bounds);
             let ended = ["cluster 9"]
@@ -219,7 +220,7 @@ mod tests {
                 .chain(["run 30s", "propose 9 \"x\""].into_iter().cycle())
                 .take(10_000)
                 .find_map(|line| play(stage.as_mut(), line).1.err());
-            let fault = ended.expect("it ends");
+            let fault = ended.expect("limit is reached");
             assert!(!fault.broken && fault.text.contains(why), "{fault:?}");
         }
     }
@@ -227,19 +228,19 @@ mod tests {
     #[test]
     fn bad_commands_are_refused_in_words() {
         for (line, why) in [
-            ("cluster 10", "\"10\" where a number of members from 1 to 9 was expected"),
-            ("cluster 3 gravity=off", "\"gravity\" where one of the settings was expected"),
-            ("cluster 3 heartbeat=0ms", "a span longer than nothing"),
-            ("run 5000s", "an hour at most"),
-            ("log 1 2x2 1x1", "a run of a later term"),
+            ("cluster 10", "invalid argument \"10\": expected a member count from 1 to 9"),
+            ("cluster 3 gravity=off", "invalid argument \"gravity\": expected a known setting"),
+            ("cluster 3 heartbeat=0ms", "a nonzero duration"),
+            ("run 5000s", "at most one hour"),
+            ("log 1 2x2 1x1", "nondecreasing terms"),
             ("log 1 1x1001", "at most 1000 entries"),
-            ("log 1 5x1 term=2", "no less than the log's last"),
-            ("change 1 \"add 10\"", "members from 1 to 9"),
-            ("join 10", "a member from 1 to 9"),
-            ("join 3", "a member that is not there yet"),
-            ("propose 8 \"x\"", "there is no member 8"),
-            ("dance", "there is no command \"dance\""),
-            ("pause 1 now", "\"now\" where a member was expected"),
+            ("log 1 5x1 term=2", "at least the term of the last entry"),
+            ("change 1 \"add 10\"", "member ids from 1 to 9"),
+            ("join 10", "a member id from 1 to 9"),
+            ("join 3", "an unused member id"),
+            ("propose 8 \"x\"", "unknown member 8"),
+            ("dance", "unknown command \"dance\""),
+            ("pause 1 now", "invalid argument \"now\": expected a member id"),
         ] {
             let mut stage = on_raft(bounds());
             scenes(stage.as_mut(), &["cluster 3"]);
@@ -254,12 +255,12 @@ mod tests {
         let lost = ["cluster 3", "run 2s", "isolate 3", "propose 1 \"x\"", "run 100ms", "kill 1", "wipe 2", "restart 2", "heal"];
         scenes(stage.as_mut(), &lost);
         let fault = play(stage.as_mut(), "run 5s").1.expect_err("3 is elected without x");
-        assert!(fault.broken && fault.text.contains("3 leads without the committed (1, 2) \"x\": a disk was lost"), "{fault:?}");
-        // One alone is filled again by the others.
+        assert!(fault.broken && fault.text.contains("leader 3 is missing committed entry (1, 2) \"x\": a member lost its disk"), "{fault:?}");
+        // With no other failure, a wiped member catches up from its peers.
         scenes(stage.as_mut(), &["cluster 3", "run 2s", "propose 1 \"x\"", "run 100ms", "wipe 2", "restart 2", "run 1s"]);
     }
 
-    /// For any script that a user builds, the protocols keep their invariants and pass their own assertions.
+    /// Random scripts never violate an invariant or trigger a protocol assertion.
     #[test]
     fn no_script_breaks_a_promise() {
         for seed in 1..=50 {

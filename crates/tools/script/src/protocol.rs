@@ -9,7 +9,6 @@ use core::fmt;
 use core::time::Duration;
 use std::error::Error;
 
-/// The result of a command.
 pub type CommandResult = Result<(), Box<dyn Error>>;
 
 /// A protocol that scripts can be written for.
@@ -18,36 +17,36 @@ pub trait Protocol: Sized + 'static {
     type Message: Clone;
     /// A member's decision, with its reason.
     type Decision: fmt::Display;
-    /// The protocol itself.
+    /// The consensus implementation.
     type Core: Consensus<Message = Self::Message, Decision = Self::Decision>;
-    /// What the command `cluster` can set, the same for all members.
+    /// Settings of the `cluster` command, shared by all members.
     type Settings: Clone + Default;
-    /// Short names for what is unreadable in messages, in the order of their appearance.
+    /// Short labels for opaque message fields, assigned in order of appearance.
     type Names: Clone + Default;
 
     /// Extra data that travels with a message but has no field in it.
     type Beside: Clone + Default;
-    /// What a member keeps on its disk beside promise and log.
+    /// Protocol-specific persistent state besides the hard state and the log.
     type Kept: Clone + Default;
 
-    /// What an epoch is called.
+    /// The protocol's name for an epoch.
     const EPOCH: &'static str;
-    /// What a member without a leader is called.
+    /// The phrase that describes a member in the candidate role.
     const CANDIDATE: &'static str = "is a candidate";
-    /// The link that stands by itself between members.
+    /// The link kind that always exists between members, without being opened.
     const LINK: LinkKind = LinkKind::Peer;
-    /// Whether every member begins with a snapshot of nothing, which can be sent.
+    /// Whether every member starts with an empty snapshot that it can send.
     const BEGINS_WITH_A_SNAPSHOT: bool = false;
-    /// Whether a snapshot names the members. Zab sends them separately.
+    /// Whether snapshots include the membership. Zab sends it separately.
     const SNAPSHOTS_NAME_MEMBERS: bool = true;
 
-    /// Which of `count` members are voters, and which are not.
+    /// Splits `count` members into voters and learners.
     fn configuration(_settings: &Self::Settings, count: u64) -> Configuration {
         Configuration::of((1..=count).map(NodeId))
     }
 
-    /// The link that a message travels over. One that is not [`Protocol::LINK`] stands only while the protocol has opened it, and is lost as
-    /// a whole.
+    /// The link kind that carries `message`. Any kind other than [`Protocol::LINK`] is connection-oriented and must be opened by
+    /// the protocol.
     fn link(_message: &Self::Message) -> LinkKind {
         Self::LINK
     }
@@ -57,41 +56,41 @@ pub trait Protocol: Sized + 'static {
         Position::new(epoch, previous.index + 1)
     }
 
-    /// The place in `log`, which begins after `base`, of the first entry to be given to who wants them from `first` on, if it is there.
+    /// Offset in `log` of the first entry to return for a fetch from `first`, if available. `log` starts after `base`.
     fn first_fetched(_base: Position, log: &[Entry], first: u64) -> Option<usize> {
         log.iter().position(|entry| entry.position.index == first)
     }
 
-    /// By which number old entries are asked for.
+    /// The number that identifies `position` in fetch requests.
     fn number(position: Position) -> u64 {
         position.index
     }
 
-    /// What a member has promised, in words.
+    /// Formats the hard state for `status`.
     fn promise(promise: &Promise) -> String {
-        format!("voted for {}", promise.vote.map_or("nobody".into(), |vote| vote.to_string()))
+        format!("voted for {}", promise.vote.map_or("no candidate".into(), |vote| vote.to_string()))
     }
 
-    /// For whom a member voted last.
+    /// The candidate that a member last voted for.
     fn vote(_core: Option<&Self::Core>, promise: &Promise) -> Option<NodeId> {
         promise.vote
     }
 
-    /// What a member whose log was shaped by the leader of `epoch` has promised.
+    /// The hard state of a member that is synchronized with the leader of `epoch`.
     fn promised(epoch: u64) -> Promise {
         Promise { epoch, ..Promise::default() }
     }
 
-    /// Sets `key` to `value`. False: there is no such key.
+    /// Sets `key` to `value`. Returns `false` for an unknown key.
     fn set(settings: &mut Self::Settings, key: &str, value: &str) -> Result<bool, Box<dyn Error>>;
 
-    /// How long members wait for a leader, at least.
+    /// Minimum time that members wait for a leader.
     fn patience(settings: &Self::Settings) -> Duration;
 
     /// Starts a member.
     fn start(settings: &Self::Settings, found: RecoveredState<'_, Self::Kept>) -> Self::Core;
 
-    /// Tells a member that these are the members now.
+    /// Applies a new membership to the core.
     fn reconfigure(
         core: &mut Self::Core,
         now: Instant,
@@ -101,18 +100,18 @@ pub trait Protocol: Sized + 'static {
         core.reconfigure(now, members.new.clone(), out);
     }
 
-    /// A member has installed a snapshot of these members.
+    /// Restores the membership after a snapshot was installed.
     fn resume(_core: &mut Self::Core, _members: &ClusterMembership) {}
 
-    /// What `core` sends along with this message.
+    /// Returns the extra data to send with a message.
     fn beside(_core: &Self::Core, _message: &Self::Message) -> Self::Beside {
         Self::Beside::default()
     }
 
-    /// Tells a member what came along with its next message.
+    /// Passes the attachment of the next message to the core.
     fn hear_beside(_core: &mut Self::Core, _beside: Self::Beside) {}
 
-    /// What `core` wants to find again when it is started anew.
+    /// Returns the extra state to restore after a restart.
     fn keep(_core: &Self::Core) -> Self::Kept {
         Self::Kept::default()
     }
@@ -123,30 +122,28 @@ pub trait Protocol: Sized + 'static {
     /// The message's name, by which scripts select it.
     fn name(message: &Self::Message) -> &'static str;
 
-    /// The message in plain words, its name first.
+    /// Formats a message, starting with its name.
     fn tell(names: &mut Self::Names, message: &Self::Message) -> String;
 
-    /// Whether the message is one of those that go to and fro all the time.
+    /// Whether the message is periodic background traffic, such as a heartbeat.
     fn is_routine(settings: &Self::Settings, message: &Self::Message) -> bool;
 
-    /// The commands that only this protocol has. False: it has no such command.
+    /// Runs a protocol-specific command. Returns `false` for an unknown command.
     fn command(world: &mut World<Self>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>>;
 }
 
 /// The state that a member recovers when it starts.
 pub struct RecoveredState<'a, K> {
-    /// Who it is.
     pub id: NodeId,
-    /// The moment.
     pub now: Instant,
-    /// How long exactly it waits for a leader before it stands for election.
+    /// Fixed election timeout, without randomization.
     pub timer: Duration,
-    /// What its disk holds, all of it synced.
+    /// The synced contents of the disk.
     pub disk: &'a PromiseAndLog,
-    /// What its state machine holds.
+    /// The state machine's applied position.
     pub applied: Position,
-    /// What it kept.
+    /// See [`Protocol::ExtraState`].
     pub kept: &'a K,
-    /// The members there.
+    /// The membership as of `applied`.
     pub members: &'a ClusterMembership,
 }

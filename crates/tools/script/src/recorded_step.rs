@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// One message that arrived or was lost, one timer that ended, or one command, with what followed from it at once.
+/// One frame of a recording: a delivered or dropped message, a fired timer or a command, with its immediate effects.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct RecordedStep {
-    /// Milliseconds since the beginning.
+    /// Milliseconds since the start of the script.
     pub at: f64,
-    /// What a script prints for it.
+    /// The script output for this step.
     pub lines: Vec<String>,
     /// The members' decisions. The page analyzes these and only displays `lines`.
     #[serde(default)]
@@ -19,21 +19,21 @@ pub struct RecordedStep {
     /// A description of the first fault that the simulator injected in this step.
     #[serde(skip)]
     pub fault: Option<String>,
-    /// The message.
+    /// The message delivered or dropped in this step.
     pub moved: Option<SentMessage>,
-    /// The members, by their ids.
+    /// Member states, ordered by id.
     pub members: Vec<MemberState>,
-    /// Directed links that lose everything.
+    /// Directed links that drop all messages.
     pub cut: Vec<(u64, u64)>,
-    /// What is under way, oldest first.
+    /// In-flight messages, oldest first.
     pub flying: Vec<SentMessage>,
-    /// If several scenes became this one: between whom messages were lost, each pair once.
+    /// For a merged step, the `(from, to)` pairs whose messages were dropped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lost: BTreeSet<(u64, u64)>,
 }
 
 impl RecordedStep {
-    /// Several scenes as one: how things stand at the end, and the members' reasons and what was lost on the way there.
+    /// Merges frames into one that has the final state, all decisions and the links that dropped messages.
     pub(crate) fn of_all(scenes: Vec<RecordedStep>) -> Option<RecordedStep> {
         let (mut lines, mut events) = (Vec::new(), Vec::new());
         for scene in &scenes {
@@ -53,7 +53,7 @@ impl RecordedStep {
 pub struct RecordedEvent {
     pub member: u64,
     pub event: journal::Event,
-    /// The sentence without its subject. For display only.
+    /// The description, without the member id. For display only.
     pub text: String,
     /// The index of its line in [`RecordedStep::lines`].
     pub line: usize,
@@ -67,44 +67,37 @@ pub struct FollowerProgress {
     pub matched: u64,
 }
 
-/// A message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SentMessage {
-    /// By whom.
     pub from: u64,
-    /// To whom.
     pub to: u64,
-    /// Its name, by which scripts select it.
+    /// The message type, which scripts use to select it.
     pub name: String,
-    /// In plain words, its name first.
+    /// The formatted message, starting with its name.
     pub text: String,
-    /// Whether it arrived or was lost; `None` while it is under way.
+    /// `Some(true)` if delivered, `Some(false)` if dropped, `None` while in flight.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub arrived: Option<bool>,
 }
 
-/// The state of a member.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct MemberState {
-    /// Who.
     pub id: u64,
-    /// What it does.
     pub role: ShownRole,
-    /// Its term or epoch.
+    /// Current term or epoch.
     pub era: u64,
-    /// Whom it follows.
+    /// The leader that this member follows.
     pub follows: Option<u64>,
-    /// For whom it voted last.
+    /// The candidate that this member last voted for.
     pub vote: Option<u64>,
-    /// The newest entries of its log.
+    /// The most recent log entries.
     pub log: Vec<ShownEntry>,
-    /// The index of the last entry that it knows to be committed.
+    /// Commit index.
     pub committed: u64,
-    /// The index of the last entry that it has applied.
+    /// Applied index.
     pub applied: u64,
-    /// Milliseconds until its next timer ends.
+    /// Milliseconds until the next timer fires.
     pub timer: Option<f64>,
-    /// Whether it can vote.
     pub voter: bool,
 }
 
@@ -112,33 +105,29 @@ pub struct MemberState {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ShownRole {
-    /// It leads.
     Leader,
-    /// It is a follower, with or without a leader.
+    /// A follower, with or without a known leader.
     Follower,
-    /// It asks whether others would vote for it, in the term in which it is.
+    /// Running a pre-vote, without incrementing its term.
     Precandidate,
-    /// It stands for election, or looks for the leader.
+    /// Campaigning (Raft) or LOOKING (Zab).
     Candidate,
-    /// It follows and is not counted.
+    /// A non-voting member.
     Learner,
-    /// Its process is dead.
     Down,
-    /// Its process is stopped.
     Paused,
 }
 
-/// An entry of a log.
+/// A log entry, as displayed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ShownEntry {
-    /// Its term or epoch.
+    /// Term or epoch.
     pub era: u64,
-    /// Its index.
     pub index: u64,
-    /// What it says.
+    /// The payload as text.
     pub text: String,
-    /// Whether it is on this member's disk.
+    /// Whether this member has synced the entry.
     pub synced: bool,
-    /// Whether this member knows it to be committed.
+    /// Whether this member knows that the entry is committed.
     pub committed: bool,
 }

@@ -14,28 +14,28 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-/// So many entries of a log are shown.
+/// Maximum number of log entries per member in a frame.
 const ENTRIES_SHOWN: usize = 50;
-/// And so many messages under way.
+/// Maximum number of in-flight messages in a frame.
 const FLIGHTS_SHOWN: usize = 60;
-/// And so often in a command the same message of the same pair, if it changes nothing.
+/// Maximum number of frames per command for messages with no effect that share a type and link.
 const SAME_SHOWN: u32 = 3;
 
-/// The steps recorded so far, and the limits on further ones.
+/// The frames recorded so far and the resource limits.
 pub(crate) struct Recorder {
     bounds: ScriptLimits,
     scenes: Vec<RecordedStep>,
-    /// Messages and timers so far.
+    /// Number of messages delivered and timers fired so far.
     steps: u64,
-    /// Characters kept so far, more or less.
+    /// Estimated size of the recording, in bytes.
     size: usize,
-    /// How many things are happening, one inside the other.
+    /// Nesting depth of `begin_frame` calls.
     depth: u32,
-    /// The transcript's first lines, which are in a scene already.
+    /// Number of transcript lines already assigned to a frame.
     told: usize,
-    /// What was lost meanwhile.
+    /// Messages dropped since the last frame.
     lost: Vec<SentMessage>,
-    /// How often a message that changed nothing was shown in this command.
+    /// Counts of messages with no effect in the current command, keyed by sender, receiver, type and outcome.
     shown: SmallMap<(u64, u64, &'static str, bool), u32>,
 }
 
@@ -45,7 +45,7 @@ impl Recorder {
         Recorder { bounds, scenes, steps: 0, size: 0, depth: 0, told: 0, lost, shown }
     }
 
-    /// Whether the same was shown often enough.
+    /// Counts a repeated message and returns whether it exceeds `REPEATS_MAX`.
     fn tires_of(&mut self, from: NodeId, to: NodeId, name: &'static str, arrived: bool) -> bool {
         let shown = self.shown.get_or_default((from.0, to.0, name, arrived));
         *shown += 1;
@@ -54,7 +54,7 @@ impl Recorder {
 }
 
 impl<P: Protocol> World<P> {
-    /// Whether a script that is watched may go on.
+    /// Checks the resource limits, if recording is on.
     pub(crate) fn may_go_on(&self) -> Result<(), LimitExceeded> {
         self.recorder.as_ref().map_or(Ok(()), |recorder| recorder.bounds.check(self.now, recorder.steps, recorder.size))
     }
@@ -64,7 +64,7 @@ impl<P: Protocol> World<P> {
         self.recorder.as_ref().map(|_| P::tell(&mut self.names.clone(), message).into())
     }
 
-    /// Something begins to happen. What the command itself did until here is a scene of its own.
+    /// Starts a frame. Any earlier output of the command is recorded as a separate frame.
     pub(crate) fn scene_begins(&mut self) -> Result<(), LimitExceeded> {
         self.may_go_on()?;
         let Some(recorder) = &mut self.recorder else { return Ok(()) };
@@ -76,7 +76,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// Ends the current step. `quiet`: it has nothing worth showing.
+    /// Ends the current frame. `quiet` means that the step had no visible effect.
     pub(crate) fn scene_ends(&mut self, moved: Option<(NodeId, NodeId, &'static str, String)>, quiet: bool) {
         let Some(recorder) = &mut self.recorder else { return };
         recorder.depth -= 1;
@@ -95,7 +95,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A message is lost, which is a scene, too.
+    /// Queues a separate frame for a dropped message.
     pub(crate) fn scene_loses(&mut self, flight: &InFlight<P>, quiet: bool) {
         let (from, to, name) = (flight.from, flight.to, P::name(&flight.message));
         let Some(recorder) = &mut self.recorder else { return };
@@ -105,7 +105,7 @@ impl<P: Protocol> World<P> {
         recorder.lost.push(sent(from, to, name, said(flight), Some(false)));
     }
 
-    /// The command is over, or has failed. Returns all that was seen since the last one: at least how things stand now.
+    /// Returns the frames of the command that just finished or failed. There is always at least one, with the current state.
     pub(crate) fn take_scenes(&mut self) -> Vec<RecordedStep> {
         self.transcript.summarize();
         let Some(recorder) = &mut self.recorder else { return Vec::new() };
@@ -117,20 +117,20 @@ impl<P: Protocol> World<P> {
         {
             self.keep_scene(None);
         }
-        let recorder = self.recorder.as_mut().expect("it was there");
+        let recorder = self.recorder.as_mut().expect("checked above");
         recorder.told = 0;
         recorder.shown.clear();
         core::mem::take(&mut recorder.scenes)
     }
 
-    /// Keeps how things stand, with the lines since the last scene; but each message that was lost has a scene of its own.
+    /// Records the current state with the output since the last frame, followed by one frame per dropped message.
     fn keep_scene(&mut self, moved: Option<SentMessage>) {
         let Some(recorder) = &mut self.recorder else { return };
         let from = recorder.told;
         recorder.told = self.transcript.len();
         let lost = |line: &str| recorder.lost.iter().any(|sent| *line.trim_start() == lost_line(sent));
         let lines = self.transcript.since(from).filter(|(line, _)| !lost(line)).cloned().collect::<Vec<_>>();
-        // Whatever a command does is a scene, unless all that it did was to lose messages.
+        // Skip this frame if dropping messages was the only effect.
         if moved.is_some() || !lines.is_empty() || recorder.lost.is_empty() {
             self.push_scene(lines, moved);
         }
@@ -182,7 +182,7 @@ fn sent(from: NodeId, to: NodeId, name: &str, text: String, arrived: Option<bool
     SentMessage { from: from.0, to: to.0, name: name.to_owned(), text, arrived }
 }
 
-/// As [`World::lose`] tells it.
+/// Must match the line printed by [`World::drop_message`].
 fn lost_line(sent: &SentMessage) -> String {
     format!("{} ✗ {} {}", sent.from, sent.to, sent.text)
 }
@@ -191,7 +191,7 @@ fn milliseconds(span: Duration) -> f64 {
     span.as_micros() as f64 / 1e3
 }
 
-/// How long the scene is as JSON, more or less.
+/// Estimates the size of a frame as JSON.
 fn size(scene: &RecordedStep) -> usize {
     let texts = |sent: &SentMessage| 60 + sent.name.len() + sent.text.len();
     let members = scene.members.iter().map(|member| 120 + member.log.iter().map(|entry| 70 + entry.text.len()).sum::<usize>());

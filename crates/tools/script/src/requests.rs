@@ -1,4 +1,4 @@
-//! Clients' writes and reads, and their answers.
+//! Client writes and reads, and their responses.
 
 use crate::client::PendingRead;
 use crate::invariant::Violation;
@@ -11,7 +11,7 @@ use consensus::{Consensus, Entry, EntryKind, Input, NodeId, Position, ReadId, Ro
 use std::error::Error;
 
 impl<P: Protocol> World<P> {
-    /// A client of `id` writes. A follower forwards to the leader that it knows.
+    /// Handles a client write on member `id`. A follower forwards it to its leader.
     pub(crate) fn write(&mut self, id: NodeId, commands: Vec<Bytes>) -> CommandResult {
         let member = self.running(id)?;
         let leader = member.role.leader(id).filter(|&leader| leader != id);
@@ -27,10 +27,10 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Proposes at `id`, if it may propose, what clients of `asked` want.
+    /// Proposes on member `id`, if it can, commands from the clients of `origin`.
     pub(crate) fn propose_here(&mut self, id: NodeId, commands: Vec<Bytes>, asked: NodeId) -> CommandResult {
         let Some(Position { epoch, index }) = self.running(id)?.core().next() else {
-            self.say(format!("{id} refuses: it may not propose"));
+            self.say(format!("{id} rejects the write: not an active leader"));
             return Ok(());
         };
         for (position, data) in (index..).map(|index| Position::new(epoch, index)).zip(&commands) {
@@ -40,19 +40,19 @@ impl<P: Protocol> World<P> {
         self.step(id, Input::Propose { commands })
     }
 
-    /// The client whose write this was is answered by the member that it asked.
+    /// Responds to the client that wrote `entry`, if it is connected to member `id`.
     pub(crate) fn answer_write(&mut self, id: NodeId, entry: &Entry) -> CommandResult {
         let Some(told) = self.clients.writes.remove(&(id, entry.position)) else { return Ok(()) };
         match self.clients.log_reads.remove(&told) {
             Some(pending) => self.answer(id, &told, pending),
             None => {
-                self.say(format!("{id} answers its client: {told} is done"));
+                self.say(format!("{id} acknowledges write {told}"));
                 Ok(())
             }
         }
     }
 
-    /// A client of `id` reads, and wants to see all that was committed when it asked.
+    /// Starts a linearizable read on member `id`.
     pub(crate) fn read(&mut self, id: NodeId) -> CommandResult {
         self.running(id)?;
         let read = self.clients.new_read();
@@ -60,7 +60,7 @@ impl<P: Protocol> World<P> {
         self.step(id, Input::Read { id: read })
     }
 
-    /// A client of `id` reads through the log: its read is an entry like any write.
+    /// Starts a read on member `id` that is replicated as a log entry, like a write.
     pub(crate) fn read_through_the_log(&mut self, id: NodeId) -> CommandResult {
         let data = Bytes::from(format!("read {}", self.clients.new_read().0));
         let pending = self.arrival();
@@ -68,11 +68,11 @@ impl<P: Protocol> World<P> {
         self.write(id, vec![data])
     }
 
-    /// A client of `id` reads what is there, whatever others may know.
+    /// Serves a possibly stale read from the local state of member `id`.
     pub(crate) fn read_locally(&mut self, id: NodeId) -> CommandResult {
         let arrival = self.arrival();
         let machine = &self.running(id)?.machine;
-        let mut line = format!("{id} answers from what it has: {}", tell_newest(machine));
+        let mut line = format!("{id} serves a local read: {}", tell_newest(machine));
         if let Some(entry) = self.ghost.newest_missing(machine.count, arrival.committed) {
             line += &format!(" — STALE: {} is committed", words::entries(core::slice::from_ref(entry)));
         }
@@ -80,7 +80,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// The protocol lets this read be answered.
+    /// Completes a read that the protocol reported as ready.
     pub(crate) fn answer_read(&mut self, id: NodeId, read: ReadId) -> CommandResult {
         match self.clients.reads.remove(&(id, read)) {
             Some(pending) => self.answer(id, &format!("read {}", read.0), pending),
@@ -93,7 +93,7 @@ impl<P: Protocol> World<P> {
         if let Some(entry) = self.ghost.missing(machine.count, pending.committed) {
             return Err(Violation::StaleRead { member: id, entry: entry.clone() }.into());
         }
-        self.say(format!("{id} answers {read}: {}", tell_newest(&self.members[&id].machine)));
+        self.say(format!("{id} serves {read}: {}", tell_newest(&self.members[&id].machine)));
         Ok(())
     }
 
@@ -103,10 +103,10 @@ impl<P: Protocol> World<P> {
 }
 
 fn tell_newest(machine: &Machine) -> String {
-    machine.newest.as_ref().map_or("nothing was ever written".into(), words::command)
+    machine.newest.as_ref().map_or("no value".into(), words::command)
 }
 
-/// The error when the protocol answers a read that no client waits for.
+/// The protocol completed a read that is not pending.
 #[derive(Debug)]
 struct UnrequestedReadAnswer {
     member: NodeId,
@@ -115,7 +115,7 @@ struct UnrequestedReadAnswer {
 
 impl core::fmt::Display for UnrequestedReadAnswer {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "{} answers read {}, which nobody waits for", self.member, self.read.0)
+        write!(f, "{} completed read {}, which is not pending", self.member, self.read.0)
     }
 }
 

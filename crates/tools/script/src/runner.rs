@@ -1,4 +1,4 @@
-//! Runs a script's commands, one after the other.
+//! Executes a script's commands in order.
 
 use crate::args::Args;
 use crate::command::Command;
@@ -19,15 +19,15 @@ impl<P: Protocol> Default for Runner<P> {
 }
 
 impl<P: Protocol> Runner<P> {
-    /// Runs a command, and returns what it prints.
+    /// Runs a command and returns its output.
     pub fn run(&mut self, command: &Command) -> Result<String, Box<dyn Error>> {
         let outcome = self.carry_out(command);
         let told = self.world.transcript.finish();
-        // What went before a broken promise is what explains it.
+        // Attach the output so far, which explains how a violation came about.
         outcome.map(|()| told.clone()).map_err(|error| FailedCommand { told, error }.into())
     }
 
-    /// Runs a command, whose lines are left in the transcript.
+    /// Runs a command and leaves its output in the transcript.
     pub(crate) fn carry_out(&mut self, command: &Command) -> CommandResult {
         commands::run(&mut self.world, &command.name, Args::of(command)).and_then(|()| self.world.check())
     }

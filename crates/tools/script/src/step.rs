@@ -1,4 +1,4 @@
-//! One step of one member, and carrying out what comes of it.
+//! Steps a member's core and executes its outputs.
 
 use crate::disk::SavedSnapshot;
 use crate::network::InFlight;
@@ -14,7 +14,7 @@ use consensus::{
 use std::collections::VecDeque;
 use std::error::Error;
 
-/// Inputs that one step of a member leads to within its own process, in order.
+/// Queue of local inputs that a member's step generates.
 type FollowUpInputs<P> = VecDeque<Input<<P as Protocol>::Message>>;
 
 /// Identical messages to several peers, printed as one line.
@@ -25,7 +25,7 @@ struct Broadcast {
 }
 
 impl<P: Protocol> World<P> {
-    /// Steps member `id`, and carries out what follows, until its disk and its state machine have nothing more to tell it.
+    /// Steps member `id` and executes its outputs until the disk and state machine generate no further input.
     pub(crate) fn step(&mut self, id: NodeId, input: Input<P::Message>) -> CommandResult {
         let mut inputs = FollowUpInputs::<P>::from([input]);
         while let Some(input) = inputs.pop_front() {
@@ -86,7 +86,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// Notices that `id` knows more to be committed, and returns how far.
+    /// Checks and records the commit position of member `id`, and returns it if it advanced.
     fn commits(&mut self, id: NodeId, committed: Position) -> Result<Option<Position>, Box<dyn Error>> {
         let member = self.member_mut(id)?;
         if committed < member.committed {
@@ -115,7 +115,7 @@ impl<P: Protocol> World<P> {
         match (told, manual) {
             (Some(told), false) => self.say(format!("{id} syncs {told}")),
             (Some(told), true) => self.say(format!("{id} writes {told} (write {}, not synced)", ticket.0)),
-            (None, _) => {} // nothing but a hint
+            (None, _) => {} // only hints changed
         }
         Ok(())
     }
@@ -129,7 +129,7 @@ impl<P: Protocol> World<P> {
         Ok(synced.last().map(|persist| persist.ticket))
     }
 
-    /// What a write changes, in words; `None` if nothing but hints.
+    /// Describes a write. Returns `None` if it changes only hints.
     fn tell_persist(&self, id: NodeId, persist: &Persist) -> Result<Option<String>, Box<dyn Error>> {
         let written = &self.member(id)?.disk.written;
         let mut parts = Vec::new();
@@ -140,13 +140,13 @@ impl<P: Protocol> World<P> {
             if let Some(candidate) = promise.vote
                 && (promise.epoch, promise.vote) != (written.promise.epoch, written.promise.vote)
             {
-                parts.push(format!("its vote for {candidate}"));
+                parts.push(format!("vote for {candidate}"));
             }
         }
         if let Some(Append { after, entries }) = &persist.append {
             let cut = written.cut_by(*after);
             if !cut.is_empty() {
-                parts.push(format!("the cut of {}", words::entries(cut)));
+                parts.push(format!("truncation of {}", words::entries(cut)));
             }
             if !entries.is_empty() {
                 parts.push(words::entries(entries));
@@ -156,7 +156,7 @@ impl<P: Protocol> World<P> {
     }
 
     fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, sending: &mut Broadcast) -> CommandResult {
-        assert!(from != to, "{from} sends to itself");
+        assert!(from != to, "{from} sent a message to itself");
         let text = self.scene_text(&message);
         let beside = self.member(from)?.core.as_ref().map(|core| P::beside(core, &message)).unwrap_or_default();
         let flight = InFlight { from, to, message, beside, snapshot: None, text };
@@ -187,14 +187,14 @@ impl<P: Protocol> World<P> {
     fn tell_sending(&mut self, from: NodeId, sending: &mut Broadcast) {
         if !sending.to.is_empty() {
             let Broadcast { to, told } = core::mem::take(sending);
-            self.say(format!("{from} sends {}: {told}", words::nodes(to)));
+            self.say(format!("{from} sends to {}: {told}", words::nodes(to)));
         }
     }
 
     fn apply(&mut self, id: NodeId, entries: &[Entry], commits: bool, inputs: &mut FollowUpInputs<P>) -> CommandResult {
         let mut changes = Vec::new();
         for entry in entries {
-            let member = self.members.get_mut(&id).expect("a member that steps");
+            let member = self.members.get_mut(&id).expect("member exists");
             self.ghost.applies(id, member.machine.count, entry)?;
             member.machine.apply(entry)?;
             if entry.kind == EntryKind::Configuration {
@@ -253,14 +253,14 @@ impl<P: Protocol> World<P> {
         };
         if !self.flowing {
             let told = P::tell(&mut self.names, &message);
-            self.say(format!("{from} sends {to}: {told}"));
+            self.say(format!("{from} sends to {to}: {told}"));
         }
         let text = self.scene_text(&message);
         self.network.send(InFlight { from, to, message, beside: P::Beside::default(), snapshot: Some(snapshot), text });
         Ok(())
     }
 
-    /// A message arrives. A snapshot's arrival is made known to both sides.
+    /// Passes a message to its receiver. For a snapshot, also notifies the sender.
     pub(crate) fn receive(&mut self, flight: InFlight<P>) -> CommandResult {
         let InFlight { from, to, message, beside, snapshot, .. } = flight;
         self.meet(to, from, P::link(&message))?;
@@ -273,7 +273,7 @@ impl<P: Protocol> World<P> {
         self.snapshot_sent(from, to, true)
     }
 
-    /// The transfer of a snapshot has ended.
+    /// Reports the result of a snapshot transfer to the sender.
     pub(crate) fn snapshot_sent(&mut self, from: NodeId, to: NodeId, delivered: bool) -> CommandResult {
         if !self.member(from)?.runs() {
             return Ok(());
@@ -289,10 +289,10 @@ impl<P: Protocol> World<P> {
         inputs: &mut FollowUpInputs<P>,
     ) -> CommandResult {
         let member = self.member_mut(id)?;
-        let mut arrived = member.arrived.take().expect("a snapshot is installed after it has arrived");
+        let mut arrived = member.arrived.take().expect("snapshot was received before install");
         let is_same = arrived.stands_for.position == snapshot.position
             && (arrived.stands_for.configuration == snapshot.configuration || !P::SNAPSHOTS_NAME_MEMBERS);
-        assert!(is_same, "{id} installs {snapshot:?}, and {:?} has arrived", arrived.stands_for);
+        assert!(is_same, "{id} installs {snapshot:?}, but received {:?}", arrived.stands_for);
         let of = snapshot.position;
         for entry in entries {
             arrived.machine.apply(entry)?;
@@ -302,7 +302,7 @@ impl<P: Protocol> World<P> {
         member.machine = arrived.machine.clone();
         member.disk.install(arrived);
         let more = if entries.is_empty() { String::new() } else { format!(" and {}", words::entries(entries)) };
-        self.say(format!("{id} installs the snapshot at {of}{more} in place of log and state machine"));
+        self.say(format!("{id} installs the snapshot at {of}{more}, replacing its log and state machine"));
         inputs.push_back(Input::Installed { snapshot });
         Ok(())
     }
@@ -318,7 +318,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// A member that leads and serves is the one leader of its epoch.
+    /// Checks the leader invariants once per epoch, when the member starts serving as leader.
     fn leads(&mut self, id: NodeId) -> CommandResult {
         let member = self.member_mut(id)?;
         let leads = member.role == Role::Leader && member.core.as_ref().is_some_and(Consensus::serving);
@@ -330,12 +330,12 @@ impl<P: Protocol> World<P> {
         Ok(self.ghost.leads(id, epoch, &self.members[&id].disk.written)?)
     }
 
-    /// A follower forwards its clients' writes.
+    /// Handles client writes forwarded by a follower.
     fn told(&mut self, id: NodeId, from: NodeId, note: SideMessage) -> CommandResult {
         let SideMessage::Request(requests) = note else { return Ok(()) };
         let commands: Vec<Bytes> =
             requests.into_iter().filter(|(kind, _)| *kind == EntryKind::Command).map(|(_, data)| data).collect();
-        self.say(format!("{id} takes what {from} forwards"));
+        self.say(format!("{id} receives writes forwarded by {from}"));
         self.propose_here(id, commands, from)
     }
 
@@ -346,11 +346,11 @@ impl<P: Protocol> World<P> {
                 self.clients.reads.remove(&(id, read));
                 format!("read {}", read.0)
             }
-            Dropped::Note => "what was forwarded".into(),
-            Dropped::Transfer => "the transfer".into(),
+            Dropped::Note => "the forwarded request".into(),
+            Dropped::Transfer => "the leadership transfer".into(),
             Dropped::Snapshot => "the snapshot".into(),
-            Dropped::Reconfiguration => "the change".into(),
+            Dropped::Reconfiguration => "the membership change".into(),
         };
-        self.say(format!("{id} gives up {what}: {}", words::reason(reason)));
+        self.say(format!("{id} drops {what}: {}", words::reason(reason)));
     }
 }

@@ -9,7 +9,7 @@ use journal::Event;
 #[derive(Default)]
 pub(crate) struct Transcript {
     lines: Vec<(String, LineKind)>,
-    /// The moment under which the last line stands; a later one gets a heading.
+    /// Time of the last line. A line with a later time gets a new heading.
     shown: Instant,
     /// Counts of the messages that were not printed one by one, by name and outcome.
     routine: SmallMap<(&'static str, MessageOutcome), MessageCountsByLink>,
@@ -27,11 +27,10 @@ pub(crate) enum LineKind {
 /// The outcome of a message that is only counted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum MessageOutcome {
-    /// It is under way.
+    /// Still in flight.
     Sent,
-    /// It arrived and changed nothing.
+    /// Delivered with no effect.
     Arrived,
-    /// It was lost.
     Lost,
 }
 
@@ -39,7 +38,7 @@ pub(crate) enum MessageOutcome {
 type MessageCountsByLink = SmallMap<(NodeId, NodeId), usize>;
 
 impl Transcript {
-    /// Adds a line about what happened at `now`.
+    /// Adds a line for an event at `now`.
     pub(crate) fn say(&mut self, now: Instant, line: String) {
         self.advance_to(now);
         self.state(line);
@@ -56,26 +55,26 @@ impl Transcript {
     }
 
     fn advance_to(&mut self, now: Instant) {
-        // A nanosecond is not worth a heading: it is the difference between "an election timeout" and "more than that".
+        // Compare formatted times, so that the nanosecond by which a deadline exceeds the election timeout adds no heading.
         if words::moment(now) != words::moment(self.shown) {
             self.push(format!("at {}", words::moment(now)), LineKind::TimeHeading);
         }
         self.shown = now;
     }
 
-    /// Adds a line about no moment in particular.
+    /// Adds a line without a time heading.
     pub(crate) fn state(&mut self, line: String) {
         self.push(line, LineKind::Plain);
     }
 
-    /// How many lines there are, to ask later whether anything was said in between.
+    /// Number of lines. Callers compare it to detect new output.
     pub(crate) fn len(&self) -> usize {
         self.lines.len()
     }
 
-    /// Puts a line above those that were added since there were `at`, and these below it, since they follow from it.
+    /// Inserts a line at index `at` and indents the following lines as its effects.
     pub(crate) fn say_before(&mut self, at: usize, line: String) {
-        // But below the heading, if what came since has one.
+        // Keep a time heading above the inserted line.
         let at = at + usize::from(self.lines.get(at).is_some_and(|(_, kind)| *kind == LineKind::TimeHeading));
         for (effect, _) in &mut self.lines[at..] {
             effect.insert_str(0, "  ");
@@ -83,22 +82,22 @@ impl Transcript {
         self.lines.insert(at, (line, LineKind::Plain));
     }
 
-    /// Counts a message instead of telling of it.
+    /// Counts a message instead of printing it.
     pub(crate) fn count(&mut self, from: NodeId, to: NodeId, name: &'static str, fate: MessageOutcome) {
         *self.routine.get_or_default((name, fate)).get_or_default((from, to)) += 1;
     }
 
-    /// The lines since there were `at`, without the headings.
+    /// Returns the lines from index `at`, without time headings.
     pub(crate) fn since(&self, at: usize) -> impl Iterator<Item = &(String, LineKind)> {
         self.lines[at..].iter().filter(|(_, kind)| *kind != LineKind::TimeHeading)
     }
 
-    /// Tells of the messages that were only counted.
+    /// Prints and resets the message counts.
     pub(crate) fn summarize(&mut self) {
         for ((name, fate), links) in std::mem::take(&mut self.routine) {
             let verb = match fate {
                 MessageOutcome::Sent => "sent",
-                MessageOutcome::Arrived => "arrived, changing nothing",
+                MessageOutcome::Arrived => "delivered with no effect",
                 MessageOutcome::Lost => "lost",
             };
             let links: Vec<String> = links.into_iter().map(|((from, to), n)| format!("{from} → {to} {n}×")).collect();
@@ -106,7 +105,7 @@ impl Transcript {
         }
     }
 
-    /// Everything, to be printed.
+    /// Drains the transcript into a string.
     pub(crate) fn finish(&mut self) -> String {
         self.summarize();
         self.lines.drain(..).map(|(line, _)| line + "\n").collect()

@@ -4,15 +4,15 @@ use bytes::Bytes;
 use consensus::{DropReason, Entry, EntryKind, Instant, NodeId};
 use core::time::Duration;
 
-/// The data of an entry of which only the position matters, made by the command `log`.
+/// Placeholder payload for entries created by the `log` command, where only the position matters.
 pub(crate) const FILLER: &[u8] = b".";
 
-/// A command in quotes.
+/// Formats a command in quotes.
 pub(crate) fn command(data: &Bytes) -> String {
     format!("\"{}\"", String::from_utf8_lossy(data))
 }
 
-/// Entries as `(1, 1) no-op, (1, 2) "x"`; runs of filler as `(4, 4)–(4, 5)`.
+/// Formats entries as `(1, 1) no-op, (1, 2) "x"`, and runs of filler as `(4, 4)–(4, 5)`.
 pub(crate) fn entries(entries: &[Entry]) -> String {
     let mut parts = Vec::new();
     let mut rest = entries;
@@ -41,32 +41,32 @@ fn entry(entry: &Entry) -> String {
     }
 }
 
-/// Members as `2, 3`.
+/// Formats member ids as `2, 3`.
 pub(crate) fn nodes(nodes: impl IntoIterator<Item = NodeId>) -> String {
     nodes.into_iter().map(|node| node.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// Why something will not happen.
+/// Describes why a request was dropped.
 pub(crate) fn reason(reason: DropReason) -> &'static str {
     match reason {
-        DropReason::NoLeader => "nobody leads, as far as it knows",
-        DropReason::NotLeader => "it does not lead",
-        DropReason::Transferring => "leadership is being handed over",
-        DropReason::LeaderChanged => "leadership changed before",
-        DropReason::Busy => "too much is under way",
-        DropReason::BadTarget => "no such voter to hand over to",
-        DropReason::TimedOut => "it took longer than an election timeout",
-        DropReason::Stale => "it is not newer than what is here",
-        DropReason::Unsupported => "the protocol cannot do this",
+        DropReason::NoLeader => "no known leader",
+        DropReason::NotLeader => "not the leader",
+        DropReason::Transferring => "leadership transfer in progress",
+        DropReason::LeaderChanged => "leader changed",
+        DropReason::Busy => "too many requests in flight",
+        DropReason::BadTarget => "transfer target is not a voter",
+        DropReason::TimedOut => "not completed within an election timeout",
+        DropReason::Stale => "not newer than the local state",
+        DropReason::Unsupported => "not supported by the protocol",
     }
 }
 
-/// A span as `150 ms`, with decimals only where there are any.
+/// Formats a duration as `150 ms`, omitting a zero fraction.
 pub(crate) fn span(span: Duration) -> String {
     format!("{} ms", span.as_micros() as f64 / 1e3)
 }
 
-/// A moment, as the span since the script began.
+/// Formats an instant as the time since the script started.
 pub(crate) fn moment(moment: Instant) -> String {
     span(moment.since(Instant::ZERO))
 }

@@ -1,4 +1,4 @@
-//! The world that a script acts on: members, network, one clock.
+//! The simulated environment of a script: members, network and a single clock.
 
 use crate::client::UnansweredRequests;
 use crate::invariant::{self, InvariantChecker};
@@ -25,19 +25,19 @@ pub struct World<P: Protocol> {
     pub(crate) now: Instant,
     pub(crate) ghost: InvariantChecker,
     pub(crate) transcript: Transcript,
-    /// Whether messages arrive at once, so that sending them need not be printed.
+    /// Whether messages are delivered immediately, in which case sends are not printed.
     pub(crate) flowing: bool,
     /// Whether routine messages are only counted, not printed.
     pub(crate) humming: bool,
-    /// How many messages were sent that are not routine.
+    /// Number of non-routine messages sent.
     pub(crate) notable: u64,
-    /// How often in a row a deadline was no later than the clock.
+    /// Number of consecutive wakeups that did not advance the clock.
     pub(crate) idle: u32,
     /// Records the steps of the run, if recording is on.
     pub(crate) recorder: Option<Recorder>,
 }
 
-/// A member that the script names and the cluster does not have, or that cannot do what is asked.
+/// A command refers to a member that does not exist or is not running.
 #[derive(Debug)]
 pub(crate) enum UnavailableMember {
     Member(NodeId),
@@ -47,28 +47,28 @@ pub(crate) enum UnavailableMember {
 impl fmt::Display for UnavailableMember {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            UnavailableMember::Member(id) => write!(f, "there is no member {id}"),
-            UnavailableMember::Running(id) => write!(f, "member {id} does not run"),
+            UnavailableMember::Member(id) => write!(f, "unknown member {id}"),
+            UnavailableMember::Running(id) => write!(f, "member {id} is not running"),
         }
     }
 }
 
 impl Error for UnavailableMember {}
 
-/// The error when a protocol makes no progress: it asks to be woken at a time that has already passed.
+/// A protocol core keeps returning a deadline that has already passed.
 #[derive(Debug)]
 pub(crate) struct BusyLoop(pub(crate) NodeId);
 
 impl fmt::Display for BusyLoop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "member {} goes on asking to be woken at once", self.0)
+        write!(f, "member {} is in a busy loop: its deadline does not advance", self.0)
     }
 }
 
 impl Error for BusyLoop {}
 
 impl<P: Protocol> World<P> {
-    /// A world without members, before the command `cluster`.
+    /// Creates an empty world, to be populated by the `cluster` command.
     pub(crate) fn new() -> World<P> {
         World {
             settings: P::Settings::default(),
@@ -89,33 +89,31 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Adds a line to what the command prints.
+    /// Adds a line to the command's output.
     pub(crate) fn say(&mut self, line: String) {
         self.transcript.say(self.now, line);
     }
 
-    /// The member `id`.
     pub(crate) fn member(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
         self.members.get(&id).ok_or_else(|| UnavailableMember::Member(id).into())
     }
 
-    /// The member `id`, to be changed.
     pub(crate) fn member_mut(&mut self, id: NodeId) -> Result<&mut Member<P>, Box<dyn Error>> {
         self.members.get_mut(&id).ok_or_else(|| UnavailableMember::Member(id).into())
     }
 
-    /// The member `id`, whose process must be alive and not stopped.
+    /// Returns member `id`, or an error if it is down or paused.
     pub(crate) fn running(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
         let member = self.member(id)?;
         if member.runs() { Ok(member) } else { Err(UnavailableMember::Running(id).into()) }
     }
 
-    /// Who there is, in order.
+    /// All member ids, in ascending order.
     pub(crate) fn ids(&self) -> Vec<NodeId> {
         self.members.keys().copied().collect()
     }
 
-    /// Delivers one message: tells of it, and of what follows from it.
+    /// Delivers one message and prints it with its effects.
     pub(crate) fn deliver(&mut self, flight: InFlight<P>) -> CommandResult {
         let (from, to) = (flight.from, flight.to);
         let (name, told) = (P::name(&flight.message), P::tell(&mut self.names, &flight.message));
@@ -130,7 +128,7 @@ impl<P: Protocol> World<P> {
         if quiet {
             self.transcript.count(from, to, name, MessageOutcome::Arrived);
         } else {
-            // The line belongs above what follows from it.
+            // Print the message above its effects.
             let now = self.now;
             if self.transcript.len() == before {
                 self.transcript.say(now, format!("{from} → {to} {told}"));
@@ -142,7 +140,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// A message is lost: tells of it, and tells the sender of a snapshot.
+    /// Prints a dropped message. For a snapshot, also reports the failure to the sender.
     pub(crate) fn lose(&mut self, flight: InFlight<P>) -> CommandResult {
         let (from, to) = (flight.from, flight.to);
         let quiet = (self.flowing || self.humming) && P::is_routine(&self.settings, &flight.message);
@@ -156,12 +154,12 @@ impl<P: Protocol> World<P> {
         if flight.snapshot.is_some() { self.snapshot_sent(from, to, false) } else { Ok(()) }
     }
 
-    /// Delivers everything, and what follows from it, until nothing is under way.
+    /// Delivers messages until none are in flight.
     pub(crate) fn settle(&mut self) -> CommandResult {
         let was = core::mem::replace(&mut self.flowing, true);
         let mut outcome = Ok(());
         loop {
-            // What is sent to a stopped process waits for it.
+            // Messages to a paused member stay queued.
             let members = &self.members;
             let awake = |id: &NodeId| members.get(id).is_none_or(|member| !member.paused);
             let Some(flight) = self.network.take(|flight| awake(&flight.to)) else { break };
@@ -174,7 +172,7 @@ impl<P: Protocol> World<P> {
         outcome
     }
 
-    /// Lets time pass for `span`; timers end in order. With `flow`, messages arrive as they are sent.
+    /// Advances the clock by `duration`, firing timers in order. With `auto_deliver`, messages are delivered immediately.
     pub(crate) fn pass(&mut self, span: Duration, flow: bool) -> CommandResult {
         let until = self.now + span;
         if flow {
@@ -187,7 +185,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// Steps member `id`, whose deadline has come.
+    /// Steps member `id` after its deadline has expired.
     pub(crate) fn timeout(&mut self, id: NodeId, flow: bool) -> CommandResult {
         self.scene_begins()?;
         let before = self.transcript.len();
@@ -199,7 +197,7 @@ impl<P: Protocol> World<P> {
         if flow { self.settle() } else { Ok(()) }
     }
 
-    /// Moves the clock to the earliest deadline, if it is not later than `until`, and says whose it is.
+    /// Advances the clock to the earliest deadline, unless it is after `until`, and returns the member that is due.
     pub(crate) fn wake(&mut self, until: Instant) -> Result<Option<NodeId>, Box<dyn Error>> {
         let running = self.members.values().filter(|member| member.runs());
         let Some((deadline, id)) = running.map(|member| (member.core().deadline(), member.id)).min() else { return Ok(None) };
@@ -210,7 +208,7 @@ impl<P: Protocol> World<P> {
             self.now = deadline;
             self.idle = 0;
         } else {
-            // A late deadline is fine once (after a pause); again and again it is not.
+            // An overdue deadline is expected once after a pause, but not repeatedly.
             self.idle += 1;
             if self.idle > 1_000 {
                 return Err(BusyLoop(id).into());
@@ -219,7 +217,7 @@ impl<P: Protocol> World<P> {
         Ok(Some(id))
     }
 
-    /// What must hold after every command that no single step can show.
+    /// Checks the cross-member invariants after a command.
     pub(crate) fn check(&self) -> CommandResult {
         let logs: SmallMap<_, _> = self.members.iter().map(|(&id, member)| (id, &member.disk.written)).collect();
         Ok(invariant::logs_match(&logs)?)

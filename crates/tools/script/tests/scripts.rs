@@ -1,4 +1,4 @@
-//! Every file in `tests/scripts` is a test of its own, named by its claim: Raft's, and in `zab/` ZooKeeper's.
+//! Runs each file in `tests/scripts/raft` and `tests/scripts/zab` as a separate test.
 
 use script::{Argument, Command, Protocol, Raft, Runner, Zab};
 use std::error::Error;
@@ -13,7 +13,7 @@ fn run<P: Protocol>(path: &Path) {
     }
 }
 
-/// Compares what our runner prints.
+/// Adapts [`Runner`] to goldenscript.
 struct Golden<P: Protocol>(Runner<P>);
 
 impl<P: Protocol> goldenscript::Runner for Golden<P> {
@@ -23,7 +23,7 @@ impl<P: Protocol> goldenscript::Runner for Golden<P> {
         let arguments = given.args.iter().map(argument).collect();
         let command = Command { name: given.name.clone(), arguments, silent: context.silent };
         let written = if context.silent { format!("({given})") } else { given.to_string() };
-        assert_eq!(Command::read(&written), Ok(command.clone()), "both read scripts alike");
+        assert_eq!(Command::read(&written), Ok(command.clone()), "parser disagrees with goldenscript");
         self.0.run(&command)
     }
 }
@@ -32,6 +32,6 @@ fn argument(given: &goldenscript::Argument) -> Argument {
     match given {
         goldenscript::Argument::KeyValue(key, value) => Argument::Key(key.clone(), value.clone()),
         goldenscript::Argument::Positional(word) => Argument::Word(word.clone()),
-        other => unreachable!("{other} is neither"),
+        other => unreachable!("unsupported argument {other}"),
     }
 }

@@ -7,34 +7,34 @@ use crate::world::World;
 use consensus::{Input, NodeId, SmallMap};
 use core::time::Duration;
 
-/// So many members are enough for every story, and can be seen at once.
+/// Maximum cluster size: enough for every scenario, and small enough to display.
 pub(super) const MEMBERS_MAX: u64 = 9;
 
-/// Makes the members and starts them.
+/// Creates and starts the members.
 pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let given = args.needed("how many members")?;
+    let given = args.needed("a member count")?;
     let count = given.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
-    let count = count.ok_or_else(|| BadArgument::boxed(given, "a number of members from 1 to 9"))?;
+    let count = count.ok_or_else(|| BadArgument::boxed(given, "a member count from 1 to 9"))?;
     let mut settings = P::Settings::default();
     let mut timers: SmallMap<NodeId, Duration> = SmallMap::new();
     while let Some((key, value)) = args.any_key() {
         if let Ok(id) = args::node(key) {
             timers.insert(id, args::span(value)?);
         } else if !P::set(&mut settings, key, value)? {
-            return Err(BadArgument::boxed(key, "one of the settings"));
+            return Err(BadArgument::boxed(key, "a known setting"));
         }
     }
     let recorder = world.recorder.take();
     *world = World { recorder, ..World::new() };
     world.configuration = P::configuration(&settings, count);
     for id in (1..=count).map(NodeId) {
-        // Later members wait longer, so that no two timers end at once unless the script wants them to.
+        // Stagger the default timers by id, so that they fire together only if the script sets them that way.
         let patience = P::patience(&settings);
         let timer = timers.remove(&id).unwrap_or(patience + patience * id.0 as u32 / 10);
         world.members.insert(id, Member::new(id, settings.clone(), timer));
     }
     if let Some((id, _)) = timers.first_key_value() {
-        return Err(BadArgument::boxed(&id.to_string(), "a member"));
+        return Err(BadArgument::boxed(&id.to_string(), "a member id"));
     }
     world.settings = settings;
     for id in world.ids() {
@@ -46,14 +46,14 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     Ok(())
 }
 
-/// Starts member `id` from what its disk holds.
+/// Starts member `id` from its disk.
 pub(super) fn start<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     let (now, configuration) = (world.now, world.configuration.clone());
     world.member_mut(id)?.start(now, &configuration);
     Ok(())
 }
 
-/// Tells member `id` of its links to those that run and can be reached.
+/// Delivers `Connected` to member `id` for each live, reachable peer.
 pub(super) fn connect<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     for peer in world.ids() {
         if peer != id && world.member(peer)?.core.is_some() && world.network.carries(peer, id) {

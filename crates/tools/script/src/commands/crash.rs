@@ -1,4 +1,4 @@
-//! `crash 1`, `kill 1`, `wipe 1`, `restart 1`: processes that die and come back, with their disks or without.
+//! `crash 1`, `kill 1`, `wipe 1`, `restart 1`: process failures, disk loss and restarts.
 
 use super::cluster::{connect, start};
 use super::refuse::refused;
@@ -9,7 +9,7 @@ use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Input, NodeId, Position};
 
-/// Power is lost: unsynced writes are gone. No member is notified.
+/// Simulates power loss, discarding unsynced writes. No member is notified.
 pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     for id in args.nodes()? {
         stop(world, id)?;
@@ -18,7 +18,7 @@ pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> C
     Ok(())
 }
 
-/// The disk is lost, and the process with it. Started again, the member believes that it was never there.
+/// Stops the process and erases its disk, so that the member restarts with no state.
 pub(super) fn wipe<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     for id in args.nodes()? {
         if world.member(id)?.core.is_some() {
@@ -33,7 +33,7 @@ pub(super) fn wipe<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     Ok(())
 }
 
-/// The process dies. What it has written outlives it, and who can reach its address finds nobody there.
+/// Kills the process. Unsynced writes survive, and peers that can reach its address get "connection refused".
 pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let dead = args.node()?;
     stop(world, dead)?;
@@ -47,7 +47,7 @@ pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     Ok(())
 }
 
-/// Starts members from their disks, with new settings if any are given, and notifies both sides of their links.
+/// Restarts members from their disks, optionally with new settings, and notifies both ends of each connection.
 pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let timer = args.key("timer").map(args::span).transpose()?;
     let mut changes = Vec::new();
@@ -63,10 +63,10 @@ pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
         member.timer = timer.unwrap_or(member.timer);
         for &(key, value) in &changes {
             if !P::set(&mut member.settings, key, value)? {
-                return Err(BadArgument::boxed(key, "one of the settings"));
+                return Err(BadArgument::boxed(key, "a known setting"));
             }
         }
-        // Peers that still hold a link to the old process now learn that it is broken.
+        // Peers still connected to the old process now detect the broken connection.
         world.break_links(id)?;
         start(world, id)?;
         let told = world.member(id)?.tell();
@@ -88,7 +88,7 @@ fn stop<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     member.arrived = None;
     world.clients.lose(id);
     world.say(format!("{id} is down"));
-    // What is on its way to a dead process is lost with its connections; what it has sent is not.
+    // In-flight messages to the process are lost with its connections. Messages from it can still be delivered.
     for flight in world.network.take_all(|flight| flight.to == id) {
         world.lose(flight)?;
     }

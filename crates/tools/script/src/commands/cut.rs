@@ -1,12 +1,12 @@
-//! `cut`, `heal`, `isolate`, `partition`, `links`: choose which links drop all messages. No member is notified. But a link that is lost as
-//! a whole is detected as broken when its path heals.
+//! `cut`, `heal`, `isolate`, `partition`, `links`: control which links drop all messages. Members are not notified, except that a
+//! connection-oriented link is reported as broken when its path heals.
 
 use crate::args::{self, Args};
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::NodeId;
 
-/// `cut 1-2` both ways, `cut from=1 to=2` one way.
+/// `cut 1-2` cuts both directions, and `cut from=1 to=2` only one.
 pub(super) fn cut<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     if let (Some(from), Some(to)) = (args.key_node("from")?, args.key_node("to")?) {
         cut_one(world, from, to)?;
@@ -19,7 +19,7 @@ pub(super) fn cut<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
     Ok(())
 }
 
-/// `heal` everything, `heal 1-2` both ways, `heal from=1 to=2` one way.
+/// `heal` restores all links, `heal 1-2` both directions of a link, and `heal from=1 to=2` only one.
 pub(super) fn heal<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut some = false;
     if let (Some(from), Some(to)) = (args.key_node("from")?, args.key_node("to")?) {
@@ -40,7 +40,7 @@ pub(super) fn heal<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     Ok(())
 }
 
-/// `isolate 5`: cut from all others.
+/// `isolate 5` partitions a member from all others.
 pub(super) fn isolate<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let alone = args.nodes()?;
     for (a, b) in pairs(world) {
@@ -51,7 +51,7 @@ pub(super) fn isolate<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     Ok(())
 }
 
-/// `partition "1 2" "3 4 5"`: links only within each side.
+/// `partition "1 2" "3 4 5"` keeps only the links within each group.
 pub(super) fn partition<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut sides: Vec<Vec<NodeId>> = Vec::new();
     while let Some(side) = args.word() {
@@ -67,7 +67,7 @@ pub(super) fn partition<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) 
     Ok(())
 }
 
-/// `links 1-2 2-3`: these and no others.
+/// `links 1-2 2-3` keeps only the listed links.
 pub(super) fn links<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut left = Vec::new();
     while let Some(word) = args.word() {

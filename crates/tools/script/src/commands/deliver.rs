@@ -7,7 +7,7 @@ use crate::world::World;
 use consensus::NodeId;
 use std::error::Error;
 
-/// Delivers what is under way now, but not what follows from it. What is sent to a stopped process waits.
+/// Delivers the selected messages, but not those that they trigger. Messages to a paused member stay queued.
 pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut selection = MessageSelection::of(args)?;
     selection.spared = world.members.values().filter(|member| member.paused).map(|member| member.id).collect();
@@ -17,7 +17,7 @@ pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     Ok(())
 }
 
-/// Loses what is under way now.
+/// Drops the selected messages.
 pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let selection = MessageSelection::of(args)?;
     for flight in selection.take(world) {
@@ -26,7 +26,7 @@ pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     Ok(())
 }
 
-/// Doubles what is under way now, as networks do: the copies come last.
+/// Duplicates the selected messages and queues the copies last.
 pub(super) fn copy<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let selection = MessageSelection::of(args)?;
     let wanted = world.network.flights().filter(|flight| selection.wants::<P>(flight)).take(selection.count);
@@ -42,7 +42,7 @@ struct MessageSelection<'a> {
     to: Option<NodeId>,
     name: Option<&'a str>,
     count: usize,
-    /// Whose messages are left alone.
+    /// Recipients whose messages are never selected.
     spared: Vec<NodeId>,
 }
 

@@ -1,4 +1,4 @@
-//! `disk 1 manual`, `disk 1 instant`, `sync 1 [count=1]`: when writes become durable.
+//! `disk 1 manual`, `disk 1 instant`, `sync 1 [count=1]`: control when writes become durable.
 
 use crate::args::{Args, BadArgument};
 use crate::protocol::{CommandResult, Protocol};
@@ -17,7 +17,7 @@ pub(super) fn disk<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     if manual { Ok(()) } else { sync_all(world, id, usize::MAX) }
 }
 
-/// Syncs what a member has written.
+/// Syncs a member's pending writes.
 pub(super) fn sync<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let count = args.key_number("count")?.unwrap_or(usize::MAX);

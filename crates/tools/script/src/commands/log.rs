@@ -8,24 +8,24 @@ use crate::world::World;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Instant, Position, Promise};
 
-/// The longest log to begin with.
+/// Maximum length of an initial log.
 const ENTRIES_MAX: usize = 1000;
-/// And its highest term, from which others can still follow.
+/// Maximum initial term, leaving room for later terms.
 const EPOCH_MAX: u64 = 1_000_000;
 
-/// Writes the log and starts the member anew.
+/// Writes the log and restarts the member.
 pub(super) fn log<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     if world.now > Instant::ZERO {
-        return Err(BadArgument::boxed("log", "no log to be made once time has passed"));
+        return Err(BadArgument::boxed("log", "this command before the clock advances"));
     }
     let mut entries: Vec<Entry> = Vec::new();
     while let Some(word) = args.word() {
-        let (epoch, count) = word.split_once('x').ok_or_else(|| BadArgument::boxed(word, "a run such as 4x2"))?;
+        let (epoch, count) = word.split_once('x').ok_or_else(|| BadArgument::boxed(word, "TERMxCOUNT, such as 4x2"))?;
         let (epoch, count): (u64, usize) = (args::number(epoch)?, args::number(count)?);
         let before = entries.last().map_or(1, |entry: &Entry| entry.position.epoch);
         if epoch < before || epoch > EPOCH_MAX || count > ENTRIES_MAX - entries.len() {
-            return Err(BadArgument::boxed(word, "a run of a later term, in a log of at most 1000 entries"));
+            return Err(BadArgument::boxed(word, "nondecreasing terms and at most 1000 entries in total"));
         }
         for _ in 0..count {
             let last = entries.last().map_or(Position::ZERO, |entry| entry.position);
@@ -36,7 +36,7 @@ pub(super) fn log<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
     let last = entries.last().map_or(0, |entry| entry.position.epoch);
     let epoch = args.key_number(P::EPOCH)?.unwrap_or(last);
     if !(last..=EPOCH_MAX).contains(&epoch) {
-        return Err(BadArgument::boxed(&epoch.to_string(), "no less than the log's last"));
+        return Err(BadArgument::boxed(&epoch.to_string(), "at least the term of the last entry"));
     }
     let vote = args.key_node("vote")?;
     let disk = &mut world.member_mut(id)?.disk;

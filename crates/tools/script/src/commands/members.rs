@@ -9,28 +9,28 @@ use crate::world::World;
 use bytes::Bytes;
 use consensus::Input;
 
-/// An operator asks a leader for other members.
+/// Proposes a membership change on a leader.
 pub(super) fn change<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let change = args.needed("a change such as \"add 4\"")?;
-    // What cannot be applied is not asked for.
+    // Validate the change before proposing it.
     let mut wanted = ClusterMembership::default();
     wanted.change(change)?;
     if wanted.new.voters.iter().chain(&wanted.new.learners).any(|id| !(1..=MEMBERS_MAX).contains(&id.0)) {
-        return Err(BadArgument::boxed(change, "members from 1 to 9"));
+        return Err(BadArgument::boxed(change, "member ids from 1 to 9"));
     }
     world.running(id)?;
     world.step(id, Input::Reconfigure { change: Bytes::copy_from_slice(change.as_bytes()) })
 }
 
-/// Starts a process that is no member yet: it has nothing, and knows of the founders only.
+/// Starts a process that is not yet a member, with an empty disk and the initial membership.
 pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     if !(1..=MEMBERS_MAX).contains(&id.0) {
-        return Err(BadArgument::boxed(&id.to_string(), "a member from 1 to 9"));
+        return Err(BadArgument::boxed(&id.to_string(), "a member id from 1 to 9"));
     }
     if world.member(id).is_ok() {
-        return Err(BadArgument::boxed(&id.to_string(), "a member that is not there yet"));
+        return Err(BadArgument::boxed(&id.to_string(), "an unused member id"));
     }
     let patience = P::patience(&world.settings);
     let timer = args.key("timer").map(args::span).transpose()?.unwrap_or(patience + patience * id.0 as u32 / 10);
@@ -46,12 +46,12 @@ pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     Ok(())
 }
 
-/// Who counts, as each of these sees it.
+/// Prints each member's view of the membership.
 pub(super) fn members<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let asked = args.nodes()?;
     let ids = if asked.is_empty() { world.ids() } else { asked };
     for id in ids {
-        let line = format!("{id} knows {}", world.member(id)?.machine.members);
+        let line = format!("{id} membership: {}", world.member(id)?.machine.members);
         world.transcript.state(line);
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The commands: one file each, or one for those that belong together.
+//! Script commands, one module per group of related commands.
 
 mod cluster;
 mod crash;
@@ -71,7 +71,6 @@ pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<
     args.end()
 }
 
-/// A command that does not exist.
 #[derive(Debug)]
 struct UnknownCommand {
     name: String,
@@ -79,7 +78,7 @@ struct UnknownCommand {
 
 impl fmt::Display for UnknownCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "there is no command {:?}", self.name)
+        write!(f, "unknown command {:?}", self.name)
     }
 }
 

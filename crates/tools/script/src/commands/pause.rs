@@ -1,10 +1,10 @@
-//! `pause 1`, `resume 1`: a stopped process takes no step, and learns the true time with its first one.
+//! `pause 1`, `resume 1`: a paused process takes no steps, and observes the elapsed time on its first step after resuming.
 
 use crate::args::Args;
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 
-/// Stops processes, as SIGSTOP would.
+/// Pauses processes, like SIGSTOP.
 pub(super) fn pause<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     for id in args.nodes()? {
         world.running(id)?;
@@ -13,7 +13,7 @@ pub(super) fn pause<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> C
     Ok(())
 }
 
-/// Lets them go on. What was sent to them still waits to be delivered.
+/// Resumes processes. Messages queued for them stay in flight until delivered.
 pub(super) fn resume<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     for id in args.nodes()? {
         world.member_mut(id)?.paused = false;

@@ -1,10 +1,10 @@
-//! `read 1 [mode=index|log|local]`: a client reads.
+//! `read 1 [mode=index|log|local]`: issues a client read.
 
 use crate::args::{Args, BadArgument};
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 
-/// Reads through the protocol, through the log, or from what the member has.
+/// Reads with read index, through the log, or from local state.
 pub(super) fn read<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     match args.key("mode").unwrap_or("index") {

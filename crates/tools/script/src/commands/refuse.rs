@@ -1,11 +1,10 @@
-//! `refuse 1 at 2 3`: some members find that connections to another member are refused.
+//! `refuse 1 at 2 3`: simulates "connection refused" for connections from members 2 and 3 to member 1.
 
 use crate::args::{Args, BadArgument};
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Input, LinkLoss, NodeId};
 
-/// Tells members that a peer's link is refused.
 pub(super) fn refuse<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let peer = args.node()?;
     match args.needed("at")? {
@@ -19,9 +18,9 @@ pub(super) fn refuse<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
     Ok(())
 }
 
-/// Member `id` finds nobody at the address of `peer`.
+/// Notifies member `id` that its connection to `peer` was refused.
 pub(super) fn refused<P: Protocol>(world: &mut World<P>, peer: NodeId, id: NodeId) -> CommandResult {
-    world.say(format!("{id} finds its link to {peer} refused"));
+    world.say(format!("{id} gets connection refused from {peer}"));
     if let Some(link) = world.forget_link(id, peer) {
         world.step(id, Input::Disconnected { peer, link, how: LinkLoss::Refused })?;
     }

@@ -1,4 +1,4 @@
-//! `snapshot 1 [cut=3]`: a member saves a snapshot and drops the log before it, except for entries that are held.
+//! `snapshot 1 [cut=3]`: takes a snapshot and compacts the log, except for entries that the protocol retains.
 
 use crate::args::Args;
 use crate::disk::SavedSnapshot;
@@ -6,7 +6,7 @@ use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Consensus, Input, Snapshot};
 
-/// Saves the state machine as it is; the log goes up to `cut`, or up to the snapshot itself.
+/// Snapshots the state machine and compacts the log up to `cut`, which defaults to the snapshot index.
 pub(super) fn snapshot<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     world.running(id)?;
@@ -17,6 +17,6 @@ pub(super) fn snapshot<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -
     let cut = args.key_number("cut")?.unwrap_or(snapshot.position.index).min(held);
     member.disk.save(SavedSnapshot { stands_for: snapshot.clone(), machine: member.machine.clone() }, cut);
     let base = member.disk.written.base;
-    world.say(format!("{id} saves a snapshot at {}; its log begins after {base}", snapshot.position));
+    world.say(format!("{id} saves a snapshot at {}; log compacted up to {base}", snapshot.position));
     world.step(id, Input::SnapshotTaken { snapshot, cut })
 }

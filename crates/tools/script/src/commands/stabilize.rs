@@ -1,9 +1,9 @@
-//! `stabilize`: delivers everything, and what follows from it.
+//! `stabilize`: delivers messages until none are in flight.
 
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 
-/// Delivers until nothing is under way. Disks that wait for `sync` go on waiting.
+/// Does not sync disks in manual mode.
 pub(super) fn stabilize<P: Protocol>(world: &mut World<P>) -> CommandResult {
     world.settle()
 }

@@ -4,7 +4,7 @@ use crate::args::Args;
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 
-/// One line for each member.
+/// Prints one line per member.
 pub(super) fn status<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let asked = args.nodes()?;
     let ids = if asked.is_empty() { world.ids() } else { asked };
@@ -12,7 +12,7 @@ pub(super) fn status<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
         let member = world.member(id)?;
         let promise = member.disk.written.promise;
         let line = format!(
-            "{id} {}, {}; log ends {}, commit {}, applied {}",
+            "{id} {}, {}; last entry {}, commit {}, applied {}",
             member.tell(),
             P::promise(&promise),
             member.disk.written.last(),

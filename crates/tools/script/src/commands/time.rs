@@ -1,29 +1,29 @@
-//! `advance 150ms`, `run 2s`, `expire 1`: time passes.
+//! `advance 150ms`, `run 2s`, `expire 1`: advance the clock.
 
 use crate::args::{Args, BadArgument};
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::Instant;
 
-/// Timers end in order; messages stay under way.
+/// Fires timers in order and leaves messages in flight.
 pub(super) fn advance<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let span = args.span()?;
     world.pass(span, false)
 }
 
-/// Timers end in order; messages arrive as they are sent.
+/// Fires timers in order and delivers messages immediately.
 pub(super) fn run<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let span = args.span()?;
     world.pass(span, true)
 }
 
-/// Time passes until a timer of this member ends and it does something that shows.
+/// Advances the clock until a timer of this member fires and produces output.
 pub(super) fn expire<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     world.running(id)?;
     while let Some(due) = world.wake(Instant::NEVER - core::time::Duration::from_nanos(1))? {
         let before = world.transcript.len();
-        // What others send all the time is not what this is about.
+        // Only count the routine messages of other members.
         world.humming = due != id;
         let outcome = world.timeout(due, false);
         world.humming = false;
@@ -32,5 +32,5 @@ pub(super) fn expire<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
             return Ok(());
         }
     }
-    Err(BadArgument::boxed(&id.to_string(), "a member that waits for a timer"))
+    Err(BadArgument::boxed(&id.to_string(), "a member with a pending timer"))
 }

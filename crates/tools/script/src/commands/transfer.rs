@@ -1,11 +1,10 @@
-//! `transfer 1 [2]`: an operator asks 1 to hand leadership to 2, or to the most up-to-date member.
+//! `transfer 1 [2]`: requests a leadership transfer from 1 to 2, or to the most up-to-date member.
 
 use crate::args::{self, Args};
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::Input;
 
-/// Asks for the transfer.
 pub(super) fn transfer<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let to = args.word().map(args::node).transpose()?;

@@ -1,4 +1,4 @@
-//! Raft, for scripts.
+//! The script [`Protocol`] implementation for Raft.
 
 mod settings;
 mod table;
@@ -19,7 +19,7 @@ use words::ContextNames;
 /// Selects Raft as the protocol of a script.
 pub struct Raft;
 
-/// Both configurations, while there are two. The leader ends that by itself.
+/// Returns the joint configuration, if one is active. The leader leaves it automatically.
 fn joint(members: &ClusterMembership) -> Option<Joint> {
     (!members.old.is_empty()).then(|| Joint::new(members.old.clone(), members.new.clone()).ended_by(Bytes::from("end")))
 }
@@ -95,7 +95,8 @@ impl Protocol for Raft {
     }
 
     fn is_routine(settings: &Settings, message: &Message) -> bool {
-        // A context says that a read waits for the answer, or just that the lease counts from this heartbeat.
+        // A context marks a pending read, except with lease reads, where it may only identify the heartbeat that renews the
+        // lease.
         match &message.body {
             Body::Heartbeat { context, .. } | Body::HeartbeatAck { context } => context.is_empty() || settings.lease_reads(),
             _ => false,

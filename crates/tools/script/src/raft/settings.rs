@@ -6,7 +6,7 @@ use core::time::Duration;
 use raft::Config;
 use std::error::Error;
 
-/// Raft's settings, the same for all members but for their timers.
+/// Raft settings shared by all members. Only the election timers differ.
 #[derive(Clone)]
 pub struct Settings {
     config: Config,
@@ -19,7 +19,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Sets `key`. False: there is no such key.
+    /// Sets `key`. Returns `false` for an unknown key.
     pub(super) fn set(&mut self, key: &str, value: &str) -> Result<bool, Box<dyn Error>> {
         let config = &mut self.config;
         match key {
@@ -38,17 +38,16 @@ impl Settings {
         Ok(true)
     }
 
-    /// How long a member waits for a leader, at least.
     pub(super) fn election_timeout(&self) -> Duration {
         self.config.election_timeout
     }
 
-    /// Whether leaders answer reads from their lease.
+    /// Whether the leader serves lease-based reads.
     pub(super) fn lease_reads(&self) -> bool {
         self.config.lease_reads
     }
 
-    /// The settings of member `id`, whose timer is always `timer`.
+    /// Returns the configuration of member `id`, with a fixed election timer.
     pub(super) fn of(&self, id: NodeId, timer: Duration) -> Config {
         Config { id, election_timer: Some(timer), ..self.config.clone() }
     }

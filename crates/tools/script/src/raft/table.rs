@@ -1,4 +1,4 @@
-//! `table 1`: the table that a leader keeps of its followers.
+//! `table 1`: prints the follower progress that a leader tracks.
 
 use super::Raft;
 use crate::args::Args;
@@ -8,13 +8,13 @@ use crate::transcript::LineKind;
 use crate::world::World;
 use raft::ReplicationMode;
 
-/// A line for the leader itself, and one for each follower: what it has (matchIndex), what it is sent next (nextIndex), and how.
+/// Prints one line for the leader, then each follower's nextIndex, matchIndex and replication mode.
 pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let member = world.running(id)?;
     let core = member.core();
     let heading = format!(
-        "{id} {}: log ends {}, commitIndex {}, lastApplied {}",
+        "{id} {}: last entry {}, commitIndex {}, lastApplied {}",
         member.tell(),
         core.last(),
         core.commit_index(),
@@ -24,9 +24,9 @@ pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResu
     for (follower, progress) in core.progress() {
         let pace = match progress.pace() {
             ReplicationMode::Probe { waiting: false } => "probe".into(),
-            ReplicationMode::Probe { waiting: true } => "probe, one under way".into(),
-            ReplicationMode::Replicate => format!("replicate, {} under way", progress.inflight()),
-            ReplicationMode::Snapshot { index } => format!("snapshot up to {index} under way"),
+            ReplicationMode::Probe { waiting: true } => "probe, 1 in flight".into(),
+            ReplicationMode::Replicate => format!("replicate, {} in flight", progress.inflight()),
+            ReplicationMode::Snapshot { index } => format!("snapshot up to {index} in flight"),
         };
         let (next, matched) = (progress.next(), progress.matched());
         let kind = LineKind::Progress(FollowerProgress { follower: follower.0, next, matched });

@@ -1,4 +1,4 @@
-//! Raft's messages in plain words.
+//! Formats Raft messages.
 
 use crate::words::entries;
 use bytes::Bytes;
@@ -25,21 +25,21 @@ pub(super) fn name(body: &Body) -> &'static str {
     }
 }
 
-/// The message in plain words, its name first.
+/// Formats a message, starting with its name.
 pub(super) fn tell(names: &mut ContextNames, message: &Message) -> String {
     let rest = match &message.body {
-        Body::RequestPreVote { last } => format!(", log ends {last}"),
-        Body::RequestVote { last, transfer: false } => format!(", log ends {last}"),
-        Body::RequestVote { last, transfer: true } => format!(", log ends {last}, told to by the leader"),
-        Body::PreVote { granted } | Body::Vote { granted } => if *granted { ": yes" } else { ": no" }.into(),
+        Body::RequestPreVote { last } => format!(", last entry {last}"),
+        Body::RequestVote { last, transfer: false } => format!(", last entry {last}"),
+        Body::RequestVote { last, transfer: true } => format!(", last entry {last}, leadership transfer"),
+        Body::PreVote { granted } | Body::Vote { granted } => if *granted { ": granted" } else { ": rejected" }.into(),
         Body::Append { previous, entries: sent, commit } if sent.is_empty() => {
-            format!(", nothing after {previous}; commit {commit}")
+            format!(", no entries after {previous}; commit {commit}")
         }
         Body::Append { previous, entries: sent, commit } => format!(", after {previous}: {}; commit {commit}", entries(sent)),
-        Body::Appended { upto: 0 } => ", about nothing but the term".into(),
+        Body::Appended { upto: 0 } => ", term update only".into(),
         Body::Appended { upto } => format!(", matches up to {upto}"),
-        Body::Refused { previous: 0, hint } if message.term == 0 => format!(" nothing, but knows that {hint} is committed"),
-        Body::Refused { previous, hint } => format!(", nothing that matches at {previous}; may match at {hint}"),
+        Body::Refused { previous: 0, hint } if message.term == 0 => format!(" (commit hint only): {hint} is committed"),
+        Body::Refused { previous, hint } => format!(", no match at {previous}; may match at {hint}"),
         Body::Heartbeat { commit, context } => format!(", commit {commit}{}", names.round(context)),
         Body::HeartbeatAck { context } => names.round(context),
         Body::InstallSnapshot { snapshot } => format!(", snapshot at {}", snapshot.position),
@@ -48,12 +48,12 @@ pub(super) fn tell(names: &mut ContextNames, message: &Message) -> String {
             format!(", {}", proposals.join(", "))
         }
         Body::ReadIndex { context } => names.round(context),
-        Body::ReadIndexReady { context, index } => format!("{}, once {index} is applied", names.round(context)),
+        Body::ReadIndexReady { context, index } => format!("{}, read index {index}", names.round(context)),
         Body::TransferLeadership { to } => format!(", to {to}"),
         Body::TimeoutNow => String::new(),
     };
     let name = name(&message.body);
-    // Some messages are spoken beside the terms.
+    // Some messages carry no term.
     if message.term == 0 { format!("{name}{rest}") } else { format!("{name} term {}{rest}", message.term) }
 }
 

@@ -1,4 +1,4 @@
-//! Zab and its election, for scripts.
+//! The script [`Protocol`] implementation for Zab and Fast Leader Election.
 
 pub(crate) mod memberships;
 mod settings;
@@ -47,8 +47,8 @@ impl Protocol for Zab {
         position.zxid()
     }
 
-    /// The last entry at or before `first`, or the log's first if that is the very next. A log that begins later gives nothing: nobody
-    /// could tell what is missing.
+    /// Starts at the last entry at or before `first`, or at the first entry if the log starts right after `first`. Returns `None`
+    /// if the log starts later, because zxids do not reveal which entries are missing.
     fn first_fetched(base: Position, log: &[Entry], first: u64) -> Option<usize> {
         let at_or_before = log.iter().rposition(|entry| entry.position.zxid() <= first);
         at_or_before.or((base.zxid() == first && !log.is_empty()).then_some(0))
@@ -58,7 +58,7 @@ impl Protocol for Zab {
         format!("accepted epoch {}, current epoch {}", promise.epoch, promise.current)
     }
 
-    /// A vote is no promise: it is forgotten with the process. An observer's is for nobody.
+    /// Zab votes are not persisted. An observer votes for no candidate.
     fn vote(core: Option<&zab::Zab>, _: &Promise) -> Option<NodeId> {
         u64::try_from(core?.vote().leader).ok().map(NodeId)
     }
@@ -117,7 +117,7 @@ impl Protocol for Zab {
         matches!(message, Message::Packet(Packet::Ping { .. }))
     }
 
-    /// `reconfig 3 1 2 4`: a client of 3 wants these to be the voters.
+    /// `reconfig 3 1 2 4`: a client of member 3 sets the voters to 1, 2 and 4.
     fn command(world: &mut World<Zab>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>> {
         if name != "reconfig" {
             return Ok(false);
@@ -125,7 +125,7 @@ impl Protocol for Zab {
         let id = args.node()?;
         let voters = args.nodes()?;
         if voters.is_empty() {
-            return Err(BadArgument::boxed("", "the voters of the new list"));
+            return Err(BadArgument::boxed("", "the ids of the new voters"));
         }
         world.write(id, vec![memberships::change(&voters)])?;
         Ok(true)

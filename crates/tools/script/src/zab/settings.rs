@@ -7,17 +7,17 @@ use core::time::Duration;
 use std::error::Error;
 use zab::{Config, Membership, ObserverConfig};
 
-/// Zab's settings, the same for all members.
+/// Zab settings shared by all members.
 #[derive(Clone)]
 pub struct Settings {
     config: Config,
-    /// The last so many members are observers.
+    /// Number of observers. They take the highest ids.
     observers: u64,
-    /// Where they go.
+    /// Controls which server the observers connect to.
     pub(super) observing: ObserverConfig,
-    /// Groups and weights; `None`: a majority decides.
+    /// Groups and weights, or `None` for a majority quorum.
     hierarchy: Option<Hierarchy>,
-    /// Whether the log may change the list of servers.
+    /// Whether dynamic reconfiguration is enabled.
     reconfig: bool,
 }
 
@@ -29,7 +29,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Sets `key`. False: there is no such key.
+    /// Sets `key`. Returns `false` for an unknown key.
     pub(super) fn set(&mut self, key: &str, value: &str) -> Result<bool, Box<dyn Error>> {
         let config = &mut self.config;
         match key {
@@ -58,12 +58,12 @@ impl Settings {
         Ok(true)
     }
 
-    /// How long silence may last.
+    /// Timeout for a silent peer: `tickTime` × `syncLimit`.
     pub(super) fn sync_time(&self) -> Duration {
         self.config.tick * self.config.sync_limit
     }
 
-    /// The last of `count` members are observers, if any were asked for.
+    /// Splits `count` members into voters and observers.
     pub(super) fn configuration(&self, count: u64) -> Configuration {
         let voters = count - self.observers.min(count);
         Configuration {
@@ -73,7 +73,6 @@ impl Settings {
         }
     }
 
-    /// The settings of member `id`.
     pub(super) fn of(&self, id: NodeId, configuration: &Configuration, kept: &[Membership]) -> Config {
         let reconfiguration = self.reconfig.then(|| memberships::reconfiguration(configuration, kept));
         Config { id, configuration: configuration.clone(), reconfiguration, ..self.config.clone() }

@@ -1,4 +1,4 @@
-//! ZooKeeper's messages in plain words, under ZooKeeper's names.
+//! Formats Zab messages, using ZooKeeper's packet names.
 
 use crate::words::{command, entries};
 use core::slice;
@@ -33,19 +33,19 @@ pub(super) fn name(message: &Message) -> &'static str {
     }
 }
 
-/// The message in plain words, its name first.
+/// Formats a message, starting with its name.
 pub(super) fn tell(message: &Message) -> String {
     let rest = match message {
         Message::Notification(notification) => return tell_notification(notification),
         Message::Packet(Packet::LearnerInfo { accepted, .. }) => format!(" accepted epoch {accepted}"),
         Message::Packet(Packet::LeaderInfo { epoch } | Packet::NewLeader { epoch }) => format!(" epoch {epoch}"),
         Message::Packet(Packet::AckEpoch { current, last }) => {
-            let current = current.map_or("promised before".into(), |current| format!("current epoch {current}"));
-            format!(" {current}, log ends {}", last.map_or("nowhere".into(), |last| last.to_string()))
+            let current = current.map_or("epoch already accepted".into(), |current| format!("current epoch {current}"));
+            format!(" {current}, last entry {}", last.map_or("none".into(), |last| last.to_string()))
         }
         Message::Packet(Packet::Diff { upto }) => format!(" up to {upto}"),
         Message::Packet(Packet::Truncate { to }) => format!(" after {to}"),
-        Message::Packet(Packet::Snapshot { position }) => format!(" of {position}"),
+        Message::Packet(Packet::Snapshot { position }) => format!(" at {position}"),
         Message::Packet(Packet::Ack { position } | Packet::Commit { position } | Packet::Activate { position }) => {
             format!(" {position}")
         }
@@ -58,7 +58,7 @@ pub(super) fn tell(message: &Message) -> String {
     format!("{}{rest}", name(message))
 }
 
-/// "Notification LOOKING, round 1: vote for 2 (epoch 0, zxid 0x1)".
+/// For example, "Notification LOOKING, round 1: votes for 2 (epoch 0, zxid 0x1)".
 fn tell_notification(notification: &Notification) -> String {
     let Notification { state, vote, round } = notification;
     let state = match state {
@@ -72,7 +72,7 @@ fn tell_notification(notification: &Notification) -> String {
 
 fn tell_vote(vote: &Vote) -> String {
     if *vote == Vote::NOBODY {
-        return "votes for nobody".into();
+        return "no vote".into();
     }
     format!("votes for {} (epoch {}, zxid 0x{:x})", vote.leader, vote.epoch, vote.zxid)
 }
