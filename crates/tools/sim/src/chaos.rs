@@ -1,4 +1,4 @@
-//! Injects faults: which fault, when, and at which member.
+//! Fault injection: chooses the kind, time and target of each fault.
 
 use crate::disk::DiskFault;
 use crate::fault::Fault;
@@ -48,9 +48,9 @@ impl<P: SystemUnderTest> World<P> {
                 let times = [0, 3, 12][self.chance.below(3) as usize];
                 self.on_fault_ends(FaultEnd::TransferAgain(times));
             }
-            // These are consequences of other faults: they show when a process dies.
+            // These occur only as side effects of a crash.
             Fault::LateDelivery | Fault::LostWrites | Fault::LostRename => {}
-            // These are drawn separately.
+            // These are scheduled separately.
             Fault::ClusterRecreated | Fault::Copy | Fault::StalledThread => {}
         }
         self.schedule_chaos();
@@ -95,7 +95,7 @@ impl<P: SystemUnderTest> World<P> {
             }
         }
         self.trace.note(self.now, 16, || {
-            TraceLine::Fault(format!("bad weather: {fault}, {rate} in a million, on {} paths", paths.len()))
+            TraceLine::Fault(format!("degraded network: {fault} at {rate} ppm on {} paths", paths.len()))
         });
         let span = self.span(200, 10_000);
         self.after(span, SimEvent::FaultEnds(FaultEnd::RestoreNetwork(paths)));
@@ -114,7 +114,7 @@ impl<P: SystemUnderTest> World<P> {
         if cuts.is_empty() {
             return;
         }
-        self.fault(fault, || format!("nothing passes {}", pairs(&cuts)));
+        self.fault(fault, || format!("blocked {}", pairs(&cuts)));
         self.cut(&cuts);
         let fault_end = match fault {
             Fault::Flapping => FaultEnd::Flap { cuts, left: 2 + self.chance.below(10) as u32, cut: true },
@@ -151,17 +151,17 @@ impl<P: SystemUnderTest> World<P> {
     fn interrupt_recovery(&mut self) {
         let Some(member) = self.pick_running_member() else { return };
         self.members[member].interrupt_recovery = true;
-        self.fault(Fault::PowerFailure, || format!("m{}, and again while it recovers", member + 1));
+        self.fault(Fault::PowerFailure, || format!("m{}, and again during recovery", member + 1));
         self.crash(member, true);
     }
 
     fn restart_all(&mut self) {
-        // Rarely: a run needs time for other faults.
+        // Keep this rare, to leave time for other faults.
         if !self.chance.one_in(1, 3) {
             return;
         }
         let power = self.chance.one_in(3, 4);
-        self.fault(Fault::RestartAll, || (if power { "the power fails everywhere" } else { "all are killed" }).to_owned());
+        self.fault(Fault::RestartAll, || (if power { "all members lose power" } else { "all members are killed" }).to_owned());
         for member in 0..self.members.len() {
             if self.members[member].process.is_some() {
                 self.crash(member, power);
@@ -174,7 +174,7 @@ impl<P: SystemUnderTest> World<P> {
         let high = [100, 3_000, 60_000][self.chance.below(3) as usize];
         let span = self.span(10, high);
         if !self.members[member].paused {
-            self.fault(Fault::Pause, || format!("m{} stands still for {} ms", member + 1, span.as_millis()));
+            self.fault(Fault::Pause, || format!("m{} pauses for {} ms", member + 1, span.as_millis()));
             self.pause(member, span);
         }
     }
@@ -193,18 +193,18 @@ impl<P: SystemUnderTest> World<P> {
             self.members[member].wiped = true;
             self.checker.borrow_mut().wiped(member);
         }
-        // A member that may not return is started, too: it has to notice that itself.
+        // Restart the member even if it must not rejoin: it has to detect the data loss itself.
         let after = pause.unwrap_or(Duration::ZERO) + self.span(5, 3_000);
         self.members[member].restart_policy = member::RestartPolicy::Restart;
         self.after(after, SimEvent::Start { member });
     }
 
-    /// A member whose disk may be damaged.
+    /// Picks a member whose data the cluster can afford to lose.
     fn victim(&mut self) -> Option<usize> {
         let member = self.pick_member();
         let it = &self.members[member];
         let fine = it.has_started && it.is_healthy() && !self.damaged_members.contains(&member);
-        // Half of the attempts are skipped, so that some damage comes late in the run.
+        // Skip half of the attempts, so that some corruption occurs late in the run.
         if !fine || !P::can_lose(self, member) || self.chance.one_in(1, 2) {
             return None;
         }
@@ -217,15 +217,15 @@ impl<P: SystemUnderTest> World<P> {
         self.crash(member, true);
         if P::HAS_DATA_FILE && self.chance.one_in(1, 2) {
             if self.members[member].disk.damage_in("data/") {
-                self.fault(Fault::DamagedLog, || format!("m{}, beside its log", member + 1));
+                self.fault(Fault::DamagedLog, || format!("m{}, in the data file", member + 1));
                 self.members[member].silently_damaged = true;
             }
             return;
         }
         if self.chance.one_in(1, 2) {
-            // The member is not told: it has to notice the damage, or still hold all that it synced.
+            // Silent corruption: the member must either detect it or still have all synced data.
             if self.members[member].disk.damage_before_last_sync() {
-                self.fault(Fault::DamagedLog, || format!("m{}, which nobody knows", member + 1));
+                self.fault(Fault::DamagedLog, || format!("m{}, silent corruption", member + 1));
                 self.members[member].silently_damaged = true;
             }
             return;
@@ -296,13 +296,13 @@ impl<P: SystemUnderTest> World<P> {
         };
         let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
-        let heir = to.map_or("whoever is furthest ahead".to_owned(), |to| format!("m{to}"));
-        self.fault(Fault::Transfer, || format!("m{} is to hand over to {heir}", member + 1));
+        let heir = to.map_or("the most up-to-date member".to_owned(), |to| format!("m{to}"));
+        self.fault(Fault::Transfer, || format!("from m{} to {heir}", member + 1));
         self.feed(member, Event::TransferLeadership { token, to });
         self.disturb_transfer(member);
     }
 
-    /// Ends a fault, unless the chaos is over and everything was repaired.
+    /// Ends a fault. Does nothing after the chaos phase, when the cluster has already been healed.
     pub(crate) fn on_fault_ends(&mut self, fault_end: FaultEnd) {
         if self.phase != Phase::Chaos {
             return;
@@ -338,7 +338,6 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Blocks these paths.
     pub(crate) fn cut(&mut self, cuts: &BlockedPaths) {
         for &(from, to) in cuts {
             self.network.cut(from, to);
@@ -351,7 +350,7 @@ impl<P: SystemUnderTest> World<P> {
             self.network.mend(from, to);
         }
         if !cuts.is_empty() {
-            self.trace.note(self.now, 17, || TraceLine::Fault(format!("mended: {}", pairs(cuts))));
+            self.trace.note(self.now, 17, || TraceLine::Fault(format!("unblocked {}", pairs(cuts))));
         }
     }
 

@@ -1,4 +1,4 @@
-//! Wraps a protocol core and shows the checker all of its inputs and outputs.
+//! Wraps a protocol core and reports all of its inputs and outputs to the checker.
 
 use crate::checker::SharedChecker;
 use crate::system_under_test::{CoreOutput, Decision, Message, SystemUnderTest};
@@ -16,12 +16,11 @@ impl<P: SystemUnderTest> CheckedCore<P> {
         CheckedCore { inner, member, checker }
     }
 
-    /// The core itself, for calls that are no protocol steps.
+    /// The wrapped core, for calls other than protocol steps.
     pub(crate) fn core_mut(&mut self) -> &mut P::Core {
         &mut self.inner
     }
 
-    /// The core itself.
     pub(crate) fn core(&self) -> &P::Core {
         &self.inner
     }

@@ -1,7 +1,7 @@
-//! Records everything that happens in the cluster, outside the members, and checks the invariants against it.
+//! Tracks the global state of the cluster and checks the invariants against it.
 //!
-//! The checker sees each protocol step ([`crate::checked_core`]), each completed sync, each recovery and each entry that a state
-//! machine applies. Each check takes constant time: a log is stored as one hash for each of its prefixes.
+//! The checker observes every protocol step ([`crate::checked_core`]), completed sync, recovery and applied entry. Each check
+//! takes constant time, because a log is stored as one hash per prefix.
 
 use crate::history::{EntriesByEpoch, EntryRecord};
 use crate::invariant::{Invariant, Violation};
@@ -17,66 +17,65 @@ use std::rc::Rc;
 /// The checker of a run, shared by all members.
 pub(crate) type SharedChecker<P> = Rc<RefCell<Checker<P>>>;
 
-/// The record of the whole cluster.
+/// The global view of the cluster.
 pub(crate) struct Checker<P: SystemUnderTest> {
     pub(crate) seed: u64,
     /// The simulated time.
     pub(crate) now: Instant,
-    /// Protocol steps of all members together.
+    /// Total protocol steps across all members.
     pub(crate) steps: u64,
-    /// All configurations by which votes may be counted: the first one, and each later change.
+    /// All configurations that may be used to count votes: the initial one and each successor.
     pub(crate) configurations: Vec<Configuration>,
     pub(crate) members: Vec<MemberRecord<P>>,
     /// Every entry that any member ever appended.
     pub(crate) histories: EntriesByEpoch,
-    /// All committed entries, from place 1 on.
+    /// All committed entries, starting at ordinal 1.
     pub(crate) committed: Vec<EntryRecord>,
     /// The leader of each epoch (Raft: term), with its incarnation.
     pub(crate) leaders: SmallMap<u64, (NodeId, u64)>,
     /// The latest epoch that had a leader.
     pub(crate) last_led_epoch: u64,
-    /// How often a leader was elected.
+    /// Number of leaders elected.
     pub(crate) leader_changes: u64,
-    /// For each operation, the place at which it was committed; 0 if it was not.
+    /// The ordinal at which each operation was committed, or 0 if uncommitted.
     pub(crate) operations: Vec<u64>,
     pub(crate) violation: Option<Violation>,
-    /// What is recorded for this protocol only.
+    /// Protocol-specific state.
     pub(crate) protocol: P::ProtocolRecord,
 }
 
-/// The record of one member.
+/// The checker's view of one member.
 pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) id: NodeId,
-    /// Counts the starts of its process.
+    /// Number of process starts.
     pub(crate) incarnation: u64,
     pub(crate) alive: bool,
     pub(crate) term: u64,
     pub(crate) role: Role,
-    /// The last place that it knows to be committed.
+    /// Highest ordinal that the member knows to be committed.
     pub(crate) commit: u64,
-    /// The last place that its state machine has applied.
+    /// Highest ordinal applied to the state machine.
     pub(crate) applied: u64,
-    /// Its log, from place 1 on, including entries that are not synced yet.
+    /// The log from ordinal 1, including unsynced entries.
     pub(crate) log: Vec<EntryRecord>,
-    /// How many entries of the log are synced.
+    /// Number of synced log entries.
     pub(crate) synced: u64,
     pub(crate) promise: Promise,
     pub(crate) promise_synced: Promise,
     pub(crate) pending: VecDeque<PendingPersist>,
-    /// The last snapshot that the member was told is durable.
+    /// Ordinal of the last snapshot reported to the member as durable.
     pub(crate) snapshot: u64,
-    /// How many snapshots of others it has installed.
+    /// Number of snapshots installed from peers.
     pub(crate) installs: u64,
-    /// Its disk was replaced by an empty one.
+    /// The disk was wiped.
     pub(crate) disk_lost: bool,
-    /// Some of its synced data was damaged. It must abstain until a leader has repaired it.
+    /// Synced data was corrupted. The member must abstain until a leader has repaired it.
     pub(crate) damaged: bool,
-    /// The entries that it had synced before the damage, and may have acknowledged. A leader that does not know of the damage may
-    /// still count them.
+    /// Entries synced, and possibly acknowledged, before the corruption. A leader unaware of the corruption may still count them.
     pub(crate) lost_entries: Vec<EntryRecord>,
-    /// How many entries were committed when it started after the damage.
+    /// Number of committed entries when the member restarted after the corruption.
     pub(crate) committed_at_start: u64,
-    /// What is recorded for members of this protocol only.
+    /// Protocol-specific state.
     pub(crate) protocol: P::ProtocolMemberRecord,
 }
 
@@ -118,17 +117,17 @@ impl<P: SystemUnderTest> MemberRecord<P> {
         self.role == Role::Leader
     }
 
-    /// The position of the last entry in its log.
+    /// Position of the last log entry.
     pub(crate) fn last(&self) -> Position {
         self.log.last().map_or(Position::ZERO, |logged| logged.position)
     }
 
-    /// Whether it has synced the entry `logged` at `place`, and with it everything before.
+    /// Whether the log is synced up to and including `logged` at `ordinal`.
     pub(crate) fn has_synced(&self, place: u64, logged: EntryRecord) -> bool {
         self.synced >= place && self.log.get(place as usize - 1) == Some(&logged)
     }
 
-    /// Whether it may have acknowledged that entry: it has synced it, or had synced it before its disk was damaged.
+    /// Whether the entry is synced, or was synced before the disk was corrupted.
     pub(crate) fn may_have_acknowledged(&self, place: u64, logged: EntryRecord) -> bool {
         if self.damaged { self.lost_entries.get(place as usize - 1) == Some(&logged) } else { self.has_synced(place, logged) }
     }
@@ -154,20 +153,20 @@ impl<P: SystemUnderTest> Checker<P> {
         }
     }
 
-    /// Adds the record of a member that may join. There are never more than `members_max`.
+    /// Starts tracking a member that may join. `members_max` bounds the total number of members.
     pub(crate) fn add_member(&mut self, id: NodeId, members_max: usize) {
         self.members.push(MemberRecord::new(id, members_max));
     }
 
-    /// Counts a step, and checks that its outputs are not too many.
+    /// Counts a step and enforces the limit on its outputs.
     pub(crate) fn count_step(&mut self, member: usize, outputs: usize) {
         self.steps += 1;
         if outputs > P::OUTPUTS_MAX {
-            self.violate(Invariant::NoCrash, format!("member {} said {outputs} things in one step", member + 1));
+            self.violate(Invariant::NoCrash, format!("member {} produced {outputs} outputs in one step", member + 1));
         }
     }
 
-    /// Records a violation. Only the first one counts: later ones may be its consequences.
+    /// Records a violation. Only the first is kept, since it may cause the later ones.
     pub(crate) fn violate(&mut self, invariant: Invariant, what: impl Into<String>) {
         if self.violation.is_none() {
             let (seed, step, time) = (self.seed, self.steps, self.now);
@@ -180,12 +179,12 @@ impl<P: SystemUnderTest> Checker<P> {
         (id.0 >= 1 && id.0 <= self.members.len() as u64).then(|| id.0 as usize - 1)
     }
 
-    /// Whether the members for which `holds` is true are a quorum of any configuration.
+    /// Whether the members that satisfy `holds` form a quorum in any configuration.
     pub(crate) fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         self.configurations.iter().any(|configuration| configuration.is_quorum(&holds))
     }
 
-    /// The place at which an operation was committed, if it was.
+    /// The ordinal at which `op` was committed, if any.
     pub(crate) fn committed_at(&self, op: u64) -> Option<u64> {
         self.operations.get(op as usize).copied().filter(|&place| place > 0)
     }

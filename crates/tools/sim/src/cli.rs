@@ -1,4 +1,4 @@
-//! What `quorate sim` prints.
+//! Output of `quorate sim`.
 
 use crate::options::SimOptions;
 use crate::run::{Outcome, run};
@@ -8,20 +8,20 @@ use std::ops::RangeInclusive;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// Runs one seed. Prints the trace if `options.trace` is set, and a closing line. Fails if an invariant was violated.
+/// Runs one seed and prints a summary, preceded by the trace if `options.trace` is set. Fails if an invariant was violated.
 pub fn run_one(options: &SimOptions) -> ExitCode {
     report(&run(options))
 }
 
-/// Prints how a seed ended. Fails if an invariant was violated.
+/// Prints the outcome of a run. Fails if an invariant was violated.
 pub fn report(outcome: &Outcome) -> ExitCode {
     let mut out = io::stdout().lock();
-    // A closed pipe (`| head`) is no failure.
+    // Ignore a broken pipe (`| head`).
     let _ = out.write_all(outcome.trace.as_bytes());
     let _ = match &outcome.violation {
         None => writeln!(
             out,
-            "seed {}: nothing violated; {} steps, {} leader changes, {} operations checked, trace hash {:016x}, faults: {}",
+            "seed {}: no violations; {} steps, {} leader changes, {} operations checked, trace hash {:016x}, faults: {}",
             outcome.seed, outcome.steps, outcome.leader_changes, outcome.operations, outcome.hash, outcome.faults
         ),
         Some(violation) => writeln!(out, "{violation} (trace hash {:016x})", outcome.hash),
@@ -29,8 +29,8 @@ pub fn report(outcome: &Outcome) -> ExitCode {
     if outcome.violation.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Runs many seeds. Prints the violations and a closing line. Fails if an invariant was violated. Starts no new seed after
-/// `time_limit`, and gives up those that still run after twice that time, except the first.
+/// Runs a range of seeds and prints the violations and a summary. Fails if an invariant was violated. No seed starts after
+/// `time_limit`; after twice that time, all running seeds except the first are aborted.
 pub fn run_many(seeds: RangeInclusive<u64>, time_limit: Option<Duration>, options: &SimOptions) -> ExitCode {
     let begun = Instant::now();
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get());

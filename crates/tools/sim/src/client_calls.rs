@@ -1,4 +1,4 @@
-//! How the register clients send calls to members, and give up on them.
+//! Delivery and timeouts of the register clients' calls.
 
 use crate::registers::RegisterMachine;
 use crate::system_under_test::{Machine, SystemUnderTest};
@@ -8,7 +8,7 @@ use replica::{Event, RequestToken};
 use std::time::Duration;
 
 impl<P: SystemUnderTest> World<P> {
-    /// A client sends calls to its member.
+    /// Sends a client's next burst of calls to its member.
     pub(crate) fn on_client(&mut self, client: usize) {
         if self.clients_stopped {
             return;
@@ -24,7 +24,7 @@ impl<P: SystemUnderTest> World<P> {
         self.call(member, calls);
     }
 
-    /// Sends calls to a member. The client gives up on each after a timeout.
+    /// Sends calls to a member and schedules a timeout for each.
     pub(crate) fn call(&mut self, member: usize, calls: Vec<ClientCall>) {
         let request_timeout = self.workload.request_timeout();
         for call in &calls {
@@ -48,7 +48,7 @@ impl<P: SystemUnderTest> World<P> {
         for call in calls {
             self.workload.arrived(call.op(), committed_before);
             self.trace.note(self.now, call.op() << 8 | 15, || {
-                format!("m{} is asked: {}", member + 1, crate::describe::describe_call(&call))
+                format!("m{} receives request: {}", member + 1, crate::describe::describe_call(&call))
             });
             match call {
                 ClientCall::Write(op, command) => requests.push((RequestToken(op), Machine::<P>::request(member, command))),
@@ -69,15 +69,15 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Whether a server accepts these calls. It rejects clients while it does not serve, and clients that have seen more than it
-    /// has applied (ZooKeeper: `lastZxidSeen`).
+    /// A server rejects calls while it is not serving, or if the client has seen more than the server has applied (ZooKeeper:
+    /// `lastZxidSeen`).
     fn accepts_calls(&self, member: usize, calls: &[ClientCall]) -> bool {
         let seen = calls.first().map_or(0, |call| self.workload.seen_by(call.op()));
         let applied = self.checker.borrow().members[member].applied;
         self.members[member].process.as_ref().is_some_and(|process| process.replica.serving()) && applied >= seen
     }
 
-    /// The calls are rejected. Their clients try other members.
+    /// Rejects the calls and moves their clients to other members.
     fn reject_calls(&mut self, calls: Vec<ClientCall>) {
         let clients: Vec<usize> = calls.iter().filter_map(|call| self.workload.give_up(call.op())).collect();
         for client in clients {

@@ -1,19 +1,19 @@
-//! A member's own clock, which may differ from the simulated time.
+//! A member's local clock, which may differ from simulated time.
 
 use consensus::Instant;
 use std::time::Duration;
 
-/// Parts per million in a whole.
+/// Denominator of rates in parts per million.
 const MILLION: u64 = 1_000_000;
 
-/// Maps the simulated time to a member's clock. That may be offset, drift or stand still, but never goes back.
+/// Maps simulated time to a member's local time. The clock may be offset, drift or freeze, but is monotonic.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
-    /// The simulated time at the last change …
+    /// Simulated time of the last adjustment.
     anchor: Instant,
-    /// … and the member's time at that moment.
+    /// Local time at `anchor`.
     local: Instant,
-    /// How many microseconds of the member's time pass in one simulated second. 0 means frozen.
+    /// Local microseconds per simulated second. 0 means frozen.
     rate: u64,
 }
 
@@ -23,7 +23,7 @@ impl Clock {
         Clock { anchor: Instant::ZERO, local, rate }
     }
 
-    /// The member's time when the simulated time is `world`.
+    /// Local time at `sim_time`.
     pub(crate) fn read(&self, world: Instant) -> Instant {
         let passed = world.since(self.anchor).as_nanos() as u64;
         self.local + Duration::from_nanos(scale(passed, self.rate, MILLION))
@@ -43,14 +43,14 @@ impl Clock {
         }
     }
 
-    /// Changes the rate, from the simulated time `world` on.
+    /// Changes the rate as of `sim_time`.
     pub(crate) fn set_rate(&mut self, world: Instant, rate: u64) {
         self.local = self.read(world);
         self.anchor = world;
         self.rate = rate;
     }
 
-    /// Moves the clock ahead at the simulated time `world`. (A monotonic clock does not jump back.)
+    /// Steps the clock forward at `sim_time`. A monotonic clock never steps backward.
     pub(crate) fn jump(&mut self, world: Instant, ahead: Duration) {
         self.set_rate(world, self.rate);
         self.local = self.local + ahead;

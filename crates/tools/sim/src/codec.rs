@@ -16,7 +16,7 @@ pub(crate) struct RegisterMapCodec;
 
 /// Bytes before the padding.
 const FIXED_BYTES: usize = 29;
-/// The kind of a change of ZooKeeper's servers.
+/// Kind tag of a ZooKeeper membership change.
 const SERVERS: u8 = 6;
 
 impl RegisterMapCodec {
@@ -41,7 +41,7 @@ impl RegisterMapCodec {
         bytes.freeze()
     }
 
-    /// The list of servers that a command brings, if it is such a command.
+    /// Decodes the new membership, if `data` is a ZooKeeper membership change.
     pub(crate) fn read_servers(data: &[u8]) -> Option<ServerList> {
         let kind = data.get(8).filter(|&&kind| kind == SERVERS);
         match RegisterMapCodec::read(kind.and(Some(data))?).ok()?.change {
@@ -51,17 +51,17 @@ impl RegisterMapCodec {
     }
 
     pub(crate) fn read(data: &[u8]) -> Result<Command, Undecodable> {
-        let wrong = |why: &str| Undecodable(format!("not a command of the map: {why}"));
+        let wrong = |why: &str| Undecodable(format!("invalid register map command: {why}"));
         let mut rest = data;
         if rest.len() < FIXED_BYTES {
             return Err(wrong("too short"));
         }
         let (op, kind, key) = (rest.get_u64(), rest.get_u8(), rest.get_u16());
         let (old, new, padding) = (rest.get_u64(), rest.get_u64(), rest.get_u16());
-        // All bytes are alike if each equals the next; slices are compared much faster than bytes.
+        // All bytes are equal if each equals the next. One slice comparison is much faster than a loop over bytes.
         let is_ballast = rest.split_first().is_none_or(|(&first, others)| first == op as u8 && rest.starts_with(others));
         if rest.len() != usize::from(padding) || !is_ballast {
-            return Err(wrong("its ballast shifted"));
+            return Err(wrong("corrupt padding"));
         }
         let change = match kind {
             0 => Change::Put(new),
@@ -77,7 +77,7 @@ impl RegisterMapCodec {
     }
 }
 
-/// The number of the operation in an entry; 0 if it has none.
+/// The entry's operation number, or 0 if it has none.
 pub(crate) fn op_of(entry: &Entry) -> u64 {
     if entry.data.len() >= FIXED_BYTES { (&entry.data[..]).get_u64() } else { 0 }
 }

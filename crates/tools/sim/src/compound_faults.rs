@@ -1,4 +1,4 @@
-//! Faults that come together. Members often survive each alone, and by chance they would rarely come at the same moment.
+//! Correlated faults. Members often tolerate each one alone, and independent random faults would rarely coincide.
 
 use crate::fault::Fault;
 use crate::system_under_test::SystemUnderTest;
@@ -6,12 +6,12 @@ use crate::topology::{self, BlockedPaths, shuffle};
 use crate::world::{FaultEnd, SimEvent, World};
 use std::time::Duration;
 
-/// A fault that comes on top of another one.
+/// A fault injected while another is in progress.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FollowUpFault {
-    /// This member cannot receive messages, or cannot send them, or both.
+    /// Blocks the member's incoming messages, outgoing messages, or both.
     CutOff(usize),
-    /// The power fails at a quorum of the members.
+    /// A quorum of members loses power.
     QuorumDown,
 }
 
@@ -23,7 +23,7 @@ impl<P: SystemUnderTest> World<P> {
             2 if self.plan.is_enabled(Fault::PowerFailure) => FollowUpFault::QuorumDown,
             _ => return,
         };
-        // The fault may come before the new leader hears of the transfer, during the election, or just after it.
+        // The fault may hit before the target learns of the transfer, during the election, or just after it.
         let travel = self.plan.healthy_conditions.delay.1;
         let after = self.chance.between(Duration::ZERO, travel * 5 + self.plan.sync_latency.1 * 2);
         self.after(after, SimEvent::CompoundFault(compound_fault));
@@ -36,7 +36,7 @@ impl<P: SystemUnderTest> World<P> {
         match compound_fault {
             FollowUpFault::CutOff(member) => {
                 let cuts = topology::isolate(self.members.len(), member, &mut self.chance);
-                self.fault(Fault::IsolateLeader, || format!("m{}, which hands over", member + 1));
+                self.fault(Fault::IsolateLeader, || format!("m{}, during leadership transfer", member + 1));
                 self.cut_for(cuts, Duration::from_millis(50), Duration::from_secs(5));
             }
             FollowUpFault::QuorumDown => {
@@ -44,15 +44,15 @@ impl<P: SystemUnderTest> World<P> {
                 shuffle(&mut members, &mut self.chance);
                 members.truncate(self.members.len() / 2 + 1);
                 for member in members.into_iter().filter(|&member| self.members[member].process.is_some()).collect::<Vec<_>>() {
-                    self.fault(Fault::PowerFailure, || format!("m{}, while leadership is handed over", member + 1));
+                    self.fault(Fault::PowerFailure, || format!("m{}, during leadership transfer", member + 1));
                     self.crash(member, true);
                 }
             }
         }
     }
 
-    /// Makes a member's sync hang, and isolates the member together with the leader. The other members elect a new leader, which
-    /// truncates and rewrites that part of the member's log. Only then does the old write end.
+    /// Stalls a member's sync, and partitions that member and the leader from the rest. The others elect a new leader, which
+    /// truncates and overwrites that part of the member's log before the old write completes.
     pub(crate) fn partition_during_sync(&mut self, member: usize) {
         let Some(leader) = self.leader().filter(|&leader| leader != member && self.plan.is_enabled(Fault::Partition)) else {
             return;
@@ -66,7 +66,7 @@ impl<P: SystemUnderTest> World<P> {
             .collect();
         let timeout = P::election_timeout(&self.plan.config);
         self.members[member].next_sync_delay = timeout * 5;
-        self.fault(Fault::Partition, || format!("m{} and m{}, whose disk hangs, are alone", leader + 1, member + 1));
+        self.fault(Fault::Partition, || format!("m{} and m{} (whose sync is stuck) are isolated", leader + 1, member + 1));
         self.cut_for(cuts, timeout, timeout * 4);
     }
 

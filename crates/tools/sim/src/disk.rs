@@ -1,4 +1,4 @@
-//! A disk in memory. It can lose unsynced writes, fail, and lose its power between any two operations.
+//! An in-memory disk that can lose unsynced writes, return errors, and lose power between any two operations.
 
 mod file;
 
@@ -9,11 +9,11 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use storage::{Disk, DiskFile, FileSystem};
 
-/// A member's folder. Clones share the same data.
+/// A member's data directory. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct SimDisk(Arc<Mutex<DiskState>>);
 
-/// An open file in it.
+/// An open file on a `SimDisk`.
 #[derive(Debug)]
 pub(crate) struct SimFile {
     disk: SimDisk,
@@ -22,7 +22,7 @@ pub(crate) struct SimFile {
     locked: Option<String>,
 }
 
-/// A fault of one of the next operations.
+/// A fault to inject into an upcoming operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum DiskFault {
     /// The next sync of a file fails.
@@ -38,42 +38,41 @@ pub(crate) enum DiskFault {
 pub(crate) enum FailureCause {
     /// The power is off.
     PowerCut,
-    /// An injected fault of a sync.
+    /// Injected sync fault.
     Sync,
-    /// An injected fault of a write.
+    /// Injected write fault.
     Write,
-    /// An injected fault of a read.
+    /// Injected read fault.
     Read,
 }
 
-/// What a crash has lost.
+/// Data lost in a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct CrashLosses {
-    /// Sectors that were written and not synced.
+    /// Number of unsynced sectors.
     pub(crate) sectors: usize,
-    /// Names that were created, renamed or removed, and not synced.
+    /// Number of unsynced creates, renames and removals.
     pub(crate) names: usize,
 }
 
 #[derive(Debug)]
 struct DiskState {
     files: Vec<File>,
-    /// File numbers by path, as a process sees them …
+    /// Inode numbers by path, as seen by a process.
     names: SmallMap<String, usize>,
-    /// … and as they are after a power failure.
+    /// Inode numbers by path, as seen after a power failure.
     durable_names: SmallMap<String, usize>,
-    /// Changes of names since the folder's last sync.
+    /// Directory entry changes since the last directory sync.
     unsynced: Vec<NameChange>,
     folders: SmallSet<String>,
     durable_folders: SmallSet<String>,
     locks: SmallSet<String>,
-    /// The power fails at this many operations from now.
+    /// Number of operations until the power fails.
     countdown: Option<u64>,
     power_is_cut: bool,
     disk_fault: Option<DiskFault>,
-    /// The injected fault that has struck.
+    /// The injected fault that has fired.
     failed_on: Option<DiskFault>,
-    /// How often a folder was synced.
     folder_syncs: u64,
     chance: Chance,
 }
@@ -93,8 +92,7 @@ impl NameChange {
         }
     }
 
-    /// Applies the change to the names that are on the disk. A lost change leaves the old name in place, and no file ever has two
-    /// names.
+    /// Applies the change to the durable names. A lost change leaves the old name in place, and no file ever has two names.
     fn apply(&self, names: &mut SmallMap<String, usize>) {
         match self {
             NameChange::Created { path, number } => {
@@ -120,12 +118,12 @@ fn folder_of(path: &str) -> &str {
 }
 
 impl SimDisk {
-    /// As storage takes it.
+    /// Returns a handle for the `storage` crate.
     pub(crate) fn disk(&self) -> Disk {
         Disk::new(self.clone())
     }
 
-    /// A folder that does not exist yet.
+    /// Creates a disk on which the data directory does not exist yet.
     pub(crate) fn new(chance: Chance) -> SimDisk {
         SimDisk(Arc::new(Mutex::new(DiskState {
             files: Vec::new(),
@@ -144,7 +142,7 @@ impl SimDisk {
         })))
     }
 
-    /// Copies what a power failure would leave to a new disk.
+    /// Copies the durable state to a new disk.
     pub(crate) fn copy(&self, chance: Chance) -> SimDisk {
         let copy = SimDisk::new(chance);
         let (from, mut to) = (self.state(), copy.state());
@@ -165,7 +163,7 @@ impl SimDisk {
         self.state().countdown = Some(operations);
     }
 
-    /// Why an operation has failed since the last crash, if one has.
+    /// The cause of any failed operation since the last crash.
     pub(crate) fn cause(&self) -> Option<FailureCause> {
         let state = self.state();
         if state.power_is_cut {
@@ -190,7 +188,7 @@ impl SimDisk {
         state.disk_fault = None;
     }
 
-    /// The process ends. With `power` the power fails, too, and unsynced writes may be lost. Without it the page cache survives.
+    /// Simulates a crash. With `power_loss`, unsynced writes may be lost; otherwise the page cache survives.
     pub(crate) fn crash(&self, power: bool) -> CrashLosses {
         let mut state = self.state();
         let state = &mut *state;
@@ -211,17 +209,17 @@ impl SimDisk {
         losses
     }
 
-    /// Damages synced data in the log of a stopped member. False if there is none.
+    /// Corrupts synced data in a stopped member's log. Returns false if there is none.
     pub(crate) fn damage_log(&self) -> bool {
         self.damage_in("log/")
     }
 
-    /// Damages synced data in a file of a folder. False if there is none.
+    /// Corrupts synced data in a random file in `dir`. Returns false if there is none.
     pub(crate) fn damage_in(&self, folder: &str) -> bool {
         self.damage_file(folder, File::damage)
     }
 
-    /// Damages log data that lies before newer synced data: the newer data proves that the log did not end there.
+    /// Corrupts log data that precedes newer synced data, which proves that the log did not end there.
     pub(crate) fn damage_before_last_sync(&self) -> bool {
         self.damage_file("log/", File::damage_before_last_sync)
     }
@@ -238,7 +236,7 @@ impl SimDisk {
         how(&mut state.files[log], &mut state.chance)
     }
 
-    /// Replaces the disk by an empty one.
+    /// Erases all files and directories.
     pub(crate) fn wipe(&self) {
         let mut state = self.state();
         state.names.clear();
@@ -250,7 +248,7 @@ impl SimDisk {
     }
 
     fn state(&self) -> MutexGuard<'_, DiskState> {
-        self.0.lock().expect("no thread panics while it holds the lock")
+        self.0.lock().expect("disk lock poisoned")
     }
 
     /// Begins an operation. Fails if the power is off.
@@ -262,10 +260,10 @@ impl SimDisk {
                 state.power_is_cut = true;
             }
         }
-        if state.power_is_cut { Err(io::Error::other("the power is cut")) } else { Ok(state) }
+        if state.power_is_cut { Err(io::Error::other("simulated power failure")) } else { Ok(state) }
     }
 
-    /// How often a folder was synced.
+    /// Number of directory syncs so far.
     pub(crate) fn folder_syncs(&self) -> u64 {
         self.state().folder_syncs
     }
@@ -276,7 +274,7 @@ impl SimDisk {
 }
 
 impl DiskState {
-    /// Frees the memory of files that nobody has open, and that have no name now or after a power failure.
+    /// Frees files that are closed and unlinked, and that no power failure can bring back.
     fn free_unreachable_files(&mut self) {
         let pending = self.unsynced.iter().map(|change| match change {
             NameChange::Created { number, .. } | NameChange::Renamed { number, .. } | NameChange::Removed { number, .. } => {
@@ -339,7 +337,7 @@ impl DiskState {
                 self.durable_folders.insert(folder.clone());
             }
         }
-        // Files in a lost folder are lost, too.
+        // Losing a directory loses its files.
         let folders = &self.durable_folders;
         self.durable_names.retain(|path, _| folders.contains(folder_of(path)));
         self.folders = self.durable_folders.clone();
@@ -396,7 +394,7 @@ impl FileSystem for SimDisk {
     fn create_dir(&self, path: &str) -> io::Result<()> {
         let mut state = self.begin()?;
         state.folders.insert(String::new());
-        // The member's own folder is created by the installation: it never gets lost.
+        // The data directory is created at installation time, so it is always durable.
         state.durable_folders.insert(String::new());
         for (slash, _) in path.match_indices('/') {
             state.folders.insert(path[..slash].to_owned());
@@ -443,7 +441,7 @@ impl DiskFile for SimFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut state = self.disk.begin()?;
         if state.takes(DiskFault::Read) {
-            return Err(io::Error::other("the disk cannot read this"));
+            return Err(io::Error::other("injected read error"));
         }
         Ok(state.files[self.number].read_at(offset, buffer))
     }
@@ -452,7 +450,7 @@ impl DiskFile for SimFile {
         let mut state = match self.disk.begin() {
             Ok(state) => state,
             Err(power_is_cut) => {
-                // The power fails during the write: a part of it is in the cache, and a part of that on the disk.
+                // Torn write: only a prefix reaches the page cache, and only part of that reaches the disk.
                 let mut state = self.disk.state();
                 let some = state.chance.below(data.len() as u64 + 1) as usize;
                 state.files[self.number].write_at(offset, &data[..whole_sectors(offset, some)]);
@@ -477,7 +475,7 @@ impl DiskFile for SimFile {
         let state = &mut *state;
         if state.takes(DiskFault::Sync) {
             state.files[self.number].fail_sync(&mut state.chance);
-            return Err(io::Error::other("the disk cannot sync this"));
+            return Err(io::Error::other("injected sync error"));
         }
         state.files[self.number].sync();
         Ok(())
@@ -535,12 +533,12 @@ mod tests {
             disk.crash(false);
             let mut read = [0; 2_048];
             file.read_at(0, &mut read).unwrap();
-            // What was written of a sector, from where the write began.
+            // The written range, split at sector boundaries.
             let sectors = [&read[100..512], &read[512..1_024], &read[1_024..1_536]];
-            assert!(sectors.iter().all(|sector| sector.iter().all(|&byte| byte == sector[0])), "half a sector was written");
+            assert!(sectors.iter().all(|sector| sector.iter().all(|&byte| byte == sector[0])), "partial sector write");
             torn += u32::from(sectors[0][0] == 2 && sectors[2][0] == 1);
         }
-        assert!(torn > 10, "few of the writes are torn: {torn}");
+        assert!(torn > 10, "too few torn writes: {torn}");
     }
 
     #[test]

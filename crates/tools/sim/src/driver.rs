@@ -1,4 +1,4 @@
-//! Does the work of the server's driver in simulated time: feeds the protocol and the replica, and carries out their effects in order.
+//! Simulates the server's driver: feeds inputs to the protocol and the replica, and executes their effects in order.
 
 use crate::checked_core::CheckedCore;
 use crate::invariant::Invariant;
@@ -14,7 +14,7 @@ use std::time::Duration;
 pub(crate) type ReplicaEvent<P> = Event<Machine<P>, <Machine<P> as StateMachine>::Request, <Machine<P> as StateMachine>::Query>;
 type ReplicaEffect<P> = Effect<ResponseOf<P>, <Machine<P> as StateMachine>::Event>;
 
-/// So many timeouts at the same time mean that the replica is in an endless loop.
+/// Maximum number of back-to-back timeouts before a member is considered to be busy-looping.
 const SPINS_MAX: u32 = 10_000;
 
 impl<P: SystemUnderTest> World<P> {
@@ -35,7 +35,7 @@ impl<P: SystemUnderTest> World<P> {
         self.exchange(member, true);
     }
 
-    /// Lets the protocol do something, and carries out its effects. Its reports wait in their queue.
+    /// Runs `work` on the protocol and executes the effects. Reports for the replica are queued.
     pub(crate) fn run_protocol(
         &mut self,
         member: usize,
@@ -49,7 +49,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Lets the replica handle an event, and carries out its effects. Its commands wait in their queue.
+    /// Passes an event to the replica and executes the effects. Commands for the protocol are queued.
     pub(crate) fn run_replica(&mut self, member: usize, event: ReplicaEvent<P>) {
         P::before_event(self, member, &event);
         let now = self.members[member].clock.read(self.now);
@@ -124,7 +124,7 @@ impl<P: SystemUnderTest> World<P> {
             }
             ProtocolEffect::ReplicaHangs(silence) => {
                 self.trace
-                    .note(self.now, 8, || format!("m{} hands over: its replica has not answered for {silence:?}", member + 1));
+                    .note(self.now, 8, || format!("m{} transfers leadership: replica unresponsive for {silence:?}", member + 1));
             }
             ProtocolEffect::NothingApplied(waited) => {
                 self.trace.note(self.now, 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
@@ -149,7 +149,7 @@ impl<P: SystemUnderTest> World<P> {
         let operator = token > self.next_transfer_token;
         self.trace.note(self.now, token << 8 | 3, || {
             let whom = if operator { "the operator".to_owned() } else { format!("operation {token}") };
-            let text = format!("m{} answers {whom}: {}", member + 1, crate::describe::describe_answer::<Machine<P>>(&answer));
+            let text = format!("m{} responds to {whom}: {}", member + 1, crate::describe::describe_answer::<Machine<P>>(&answer));
             if operator { TraceLine::Plain(text) } else { TraceLine::Traffic(text) }
         });
         if operator {
@@ -165,19 +165,19 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// A timer of a process fires, unless a newer timer has replaced it.
+    /// Fires a process's timer, unless a newer timer has replaced it.
     pub(crate) fn on_wake(&mut self, member: usize, incarnation: u64) {
         if !self.is_running(member, incarnation) || self.members[member].wake_at > self.now {
             return;
         }
         self.members[member].wake_at = Instant::NEVER;
         let now = self.members[member].clock.read(self.now);
-        let process = self.members[member].process.as_ref().expect("the process runs");
+        let process = self.members[member].process.as_ref().expect("process is running");
         let is_protocols = process.protocol.deadline() <= now;
         if is_protocols || process.replica.deadline() <= now {
             self.members[member].spins += 1;
             if self.members[member].spins > SPINS_MAX {
-                return self.violate(Invariant::NoCrash, format!("member {} spins: its deadline never passes", member + 1));
+                return self.violate(Invariant::NoCrash, format!("member {} is busy-looping: its deadline never advances", member + 1));
             }
             if is_protocols { self.step(member, Input::Timeout) } else { self.feed(member, Event::Timeout) }
         } else {
@@ -185,7 +185,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Makes sure that the process wakes at its deadline.
+    /// Schedules a wakeup at the process's deadline.
     pub(crate) fn schedule_wake(&mut self, member: usize) {
         let Member { process, clock, wake_at, incarnation, spins, .. } = &mut self.members[member];
         let Some(process) = process else { return };
@@ -202,7 +202,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Schedules the end of a disk operation.
+    /// Schedules the completion of a disk operation.
     pub(crate) fn schedule_disk_event(&mut self, member: usize, after: Duration, event: DiskEvent) {
         let incarnation = self.members[member].incarnation;
         self.after(after, SimEvent::Disk { member, incarnation, event });

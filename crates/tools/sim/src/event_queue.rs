@@ -4,11 +4,10 @@ use consensus::Instant;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Room for 16 million events at a time, and for a million million in all.
+/// Allows 2^24 pending events and 2^40 events in total.
 const SLOT_BITS: u32 = 24;
 
-/// Events ordered by time. Events with the same time keep the order in which they were added. So the order depends on the seed
-/// alone.
+/// Events ordered by time, with ties broken by insertion order so that runs are deterministic.
 #[derive(Debug)]
 pub(crate) struct EventQueue<T> {
     /// Time, sequence and slot in one number, so that the heap moves little data and compares without branches.
@@ -40,7 +39,7 @@ impl<T> EventQueue<T> {
         self.sequence += 1;
     }
 
-    /// Everything that is scheduled, in order.
+    /// Iterates over the pending events in order.
     pub(crate) fn scheduled(&self) -> impl Iterator<Item = &T> {
         let mut order: Vec<_> = self.heap.iter().map(|Reverse(entry)| *entry).collect();
         order.sort_unstable();

@@ -30,18 +30,18 @@ faults! {
     /// A message takes far longer than usual.
     Delay => "delay",
     /// Messages pass from one member to another, but not back.
-    OneWay => "one-way cut",
+    OneWay => "one-way partition",
     /// The members are split into two groups that cannot reach each other.
     Partition => "partition",
     /// Two groups can reach each other only through one member.
     Bridge => "bridge",
     /// Each member can reach only its two neighbours.
     Ring => "ring",
-    /// The leader is cut off, in one direction or both.
+    /// The leader is isolated in one or both directions.
     IsolateLeader => "isolated leader",
-    /// A partition comes and goes.
+    /// A partition repeatedly heals and returns.
     Flapping => "flapping",
-    /// A message arrives after its sender's process has ended.
+    /// A message arrives after its sender has exited.
     LateDelivery => "late delivery",
     /// A link is reset.
     Reset => "reset",
@@ -56,13 +56,13 @@ faults! {
     /// A process dies several times in a row, soon after each start.
     CrashLoop => "crash loop",
     /// All processes die at once.
-    RestartAll => "restart of all",
-    /// A process stands still for some time.
+    RestartAll => "full restart",
+    /// A process is temporarily paused.
     Pause => "pause",
     /// A disk is replaced by an empty one.
     Wipe => "wiped member",
-    /// Synced data in a log is damaged: one bit, some bytes, a sector, or everything after some offset.
-    DamagedLog => "damaged log",
+    /// Synced log data is corrupted: a bit, a few bytes, a sector, or everything after an offset.
+    DamagedLog => "corrupt log",
     /// Unsynced writes are lost.
     LostWrites => "lost writes",
     /// An unsynced change of a file name is lost.
@@ -81,19 +81,17 @@ faults! {
     ClockDrift => "clock drift",
     /// A clock jumps ahead.
     ClockJump => "clock jump",
-    /// A clock stands still.
+    /// A clock stops.
     ClockFreeze => "clock freeze",
-    /// The members change. ZooKeeper's servers are restarted with a new list, one after the other; Raft's members are asked to put a change into
-    /// their log.
-    ServerListChange => "changed list",
+    /// The membership changes: by rolling restart with a new server list in ZooKeeper, and through the log in Raft.
+    ServerListChange => "membership change",
     /// An operator transfers leadership.
     Transfer => "transfer",
     /// The disks of a quorum are replaced at once, and a new cluster is created on them.
-    ClusterRecreated => "founded anew",
-    /// A member's folder is copied, and a process is started on the copy elsewhere. It connects to the other members with the
-    /// member's id.
+    ClusterRecreated => "re-bootstrap",
+    /// A second process starts elsewhere on a copy of a member's data directory, and connects to the peers with that member's id.
     Copy => "copy",
-    /// Messages between a member's protocol and its state machine wait, while both go on.
+    /// The queue between a member's protocol and its state machine stalls while both keep running.
     StalledThread => "stalled thread",
 }
 
@@ -103,7 +101,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// How often each kind of fault has happened.
+/// Number of occurrences of each kind of fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FaultCounts(Vec<u64>);
 
@@ -124,7 +122,7 @@ impl FaultCounts {
         self.0[fault as usize]
     }
 
-    /// The count of all kinds together.
+    /// The total across all kinds.
     pub fn total(&self) -> u64 {
         self.0.iter().sum()
     }

@@ -1,9 +1,9 @@
 //! Records every entry that any member ever appended, with the history before it.
 //!
-//! In Raft and in Zab, two logs that hold the same position are equal up to it (Raft §5.3: Log Matching; Zab: a transaction is
-//! only proposed by an established primary, after its whole initial history). So each position has one *place*: its number,
-//! counted from 1 at the start of its history. In Raft the place is the index. In Zab each epoch counts from 1, so place and
-//! index differ. Each position also has one hash over everything up to it.
+//! In both Raft and Zab, two logs that contain the same position are identical up to it (Raft §5.3: Log Matching; Zab: only an
+//! established primary proposes transactions, after its entire initial history). Each position therefore has a unique prefix hash
+//! and a unique *ordinal*: its 1-based offset from the start of the history. In Raft the ordinal equals the index. In Zab they
+//! differ, because the index restarts at 1 in each epoch.
 
 use crate::registers::mix;
 use consensus::{Entry, Position};
@@ -14,29 +14,29 @@ pub(crate) struct EntryRecord {
     pub(crate) position: Position,
     /// A hash of all entries up to and including this one.
     pub(crate) prefix_hash: u64,
-    /// The number of its operation; 0 if it has none.
+    /// Operation number, or 0 if there is none.
     pub(crate) op: u64,
 }
 
 /// The entries of all epochs.
 #[derive(Debug, Default)]
 pub(crate) struct EntriesByEpoch {
-    /// Indexed by the number of the epoch.
+    /// Indexed by epoch.
     epochs: Vec<Option<EpochEntries>>,
 }
 
-/// The entries of one epoch. They follow each other in every log that has them.
+/// The entries of one epoch, which are contiguous in every log.
 #[derive(Debug)]
 struct EpochEntries {
     /// The index of the first entry.
     first: u64,
-    /// The place of the first entry.
+    /// The ordinal of the first entry.
     place: u64,
-    /// The position before the first entry, and the hash up to there.
+    /// Position and prefix hash of the entry that precedes this epoch.
     previous: Position,
     before: u64,
     entries: Vec<EntryRecord>,
-    /// The digest of a state machine after each entry, once one has applied it.
+    /// State machine digest after each entry, once a member has applied it.
     digests: Vec<Option<u64>>,
 }
 
@@ -54,7 +54,7 @@ impl EntriesByEpoch {
         epoch.entries.get(position.index.checked_sub(epoch.first)? as usize).copied()
     }
 
-    /// The place of a position; `None` if nothing was ever appended there.
+    /// The ordinal of `position`, or `None` if nothing was ever appended there.
     pub(crate) fn place(&self, position: Position) -> Option<u64> {
         if position == Position::ZERO {
             return Some(0);
@@ -89,8 +89,8 @@ impl EntriesByEpoch {
         chain.into_iter().collect()
     }
 
-    /// Compares the digest of a machine that has applied everything up to `position` with that of earlier machines. False if they
-    /// differ, or if nothing was ever appended there.
+    /// Compares a state machine's digest at `position` with the first one recorded there. Returns false if they differ, or if
+    /// nothing was ever appended there.
     pub(crate) fn digest_agrees(&mut self, position: Position, digest: u64) -> bool {
         if position == Position::ZERO {
             return digest == 0;
@@ -106,7 +106,7 @@ impl EntriesByEpoch {
         *epoch.digests[after as usize].get_or_insert(digest) == digest
     }
 
-    /// The position before this one; `None` if nothing was ever appended here.
+    /// The predecessor of `position`, or `None` if nothing was ever appended there.
     pub(crate) fn position_before(&self, position: Position) -> Option<Position> {
         let epoch = self.epoch(position.epoch)?;
         match position.index.checked_sub(epoch.first)? {
@@ -115,7 +115,7 @@ impl EntriesByEpoch {
         }
     }
 
-    /// Records that `logged` was appended at `place`, after an entry at `previous` with the hash `before`.
+    /// Records that `logged` was appended at `ordinal`, after the entry at `previous` with prefix hash `previous_hash`.
     pub(crate) fn record(
         &mut self,
         place: u64,
@@ -150,7 +150,7 @@ impl EntriesByEpoch {
     }
 }
 
-/// The hash of a prefix that ends with `entry`, where `before` is the hash of everything before it.
+/// Extends the prefix hash `previous_hash` with `entry`.
 pub(crate) fn prefix_hash(before: u64, entry: &Entry) -> u64 {
     mix_bytes(mix(mix(before, entry.position.epoch), entry.position.index), &entry.data)
 }
@@ -179,13 +179,13 @@ mod tests {
         let mut histories = EntriesByEpoch::default();
         assert!(histories.record(1, (Position::ZERO, 0), logged(1, 1, 10)).is_ok());
         assert!(histories.record(2, (at(1, 1), 10), logged(1, 2, 20)).is_ok());
-        // Each of Zab's epochs counts from 1.
+        // In Zab, the index restarts at 1 in each epoch.
         assert!(histories.record(3, (at(1, 2), 20), logged(4, 1, 30)).is_ok());
         assert_eq!(histories.place(at(4, 1)), Some(3));
         assert_eq!(histories.hash_before(at(4, 1)), Some(20));
         assert_eq!(histories.place(at(4, 2)), None);
         assert_eq!(histories.log_up_to(at(4, 1)).map(|chain| chain.len()), Some(3));
-        assert!(histories.record(2, (at(1, 1), 10), logged(4, 1, 31)).is_err(), "elsewhere it has another place");
-        assert!(histories.record(2, (at(1, 1), 10), logged(1, 2, 21)).is_err(), "elsewhere it has other bytes");
+        assert!(histories.record(2, (at(1, 1), 10), logged(4, 1, 31)).is_err(), "conflicting ordinal");
+        assert!(histories.record(2, (at(1, 1), 10), logged(1, 2, 21)).is_err(), "conflicting contents");
     }
 }

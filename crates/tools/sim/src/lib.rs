@@ -1,27 +1,27 @@
-//! Simulates whole clusters with faults, from one seed.
+//! Deterministic cluster simulation with fault injection.
 //!
-//! The members run the product's own code: [`replica`], [`raft`] or [`zab`], and [`storage`]. The server's sockets, threads, files and
-//! clock are simulated by a queue of events in the order of simulated time:
+//! Members run the production code: [`replica`], [`raft`] or [`zab`], and [`storage`]. Sockets, threads, files and clocks are
+//! replaced by an event queue ordered by simulated time:
 //!
 //! ```text
 //!              plan ◀── seed ──▶ chaos, workload
 //!                        │
-//!            ┌──────── world ────────┐         handles one event after the other
+//!            ┌──────── world ────────┐         handles events sequentially
 //!            │  event_queue          │
 //!            └──┬────────┬───────┬───┘
-//!           network    driver   log_thread      as the server's sockets and threads do
+//!           network    driver   log_thread      simulated sockets and threads
 //!                        │       │
-//!                     Replica   Log    the product's own code
+//!                     Replica   Log    production code
 //!                        │
 //!                 CheckedCore ──▶ checker ──▶ invariants, after every step
 //! ```
 //!
-//! A run has three parts. In the *chaos* the faults that the seed has drawn are injected. Then a core of the members is healed, and must
-//! work again (*calm*). Last, the answers to clients are checked for linearizability. The same seed always gives the same run:
-//! [`Outcome::hash`] covers every event.
+//! A run has three phases. The *chaos* phase injects the faults selected by the seed. The *calm* phase heals a subset of the
+//! members, the *core*, which must become available again. Finally, the client history is checked for linearizability. The same
+//! seed always produces the same run: [`Outcome::hash`] covers every event.
 //!
-//! What differs between the protocols is behind one trait, `SystemUnderTest`: settings, links, storage and some invariants. Its
-//! implementations are in `on_raft` and `on_zab`.
+//! The `SystemUnderTest` trait covers everything protocol-specific: settings, links, storage and some invariants. It is
+//! implemented in `on_raft` and `on_zab`.
 //!
 //! See docs/VERIFICATION.md for the invariants and the faults.
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 use storage::LogSchedule;
 
 impl<P: SystemUnderTest> World<P> {
-    /// Starts a member's process, which reads its disk.
+    /// Starts a member's process and recovers its state from disk.
     pub(crate) fn start(&mut self, member: usize) {
         if self.members[member].process.is_some() || self.members[member].restart_policy == member::RestartPolicy::StayDown {
             return;
@@ -73,14 +73,14 @@ impl<P: SystemUnderTest> World<P> {
         it.spins = 0;
         let incarnation = it.incarnation;
         self.trace.note(self.now, (member as u64) << 8 | 9, || {
-            format!("m{} starts its life {incarnation} {}", member + 1, P::describe_start(&found))
+            format!("m{} starts incarnation {incarnation} {}", member + 1, P::describe_start(&found))
         });
         P::begin_links(self, member);
         self.schedule_wake(member);
         self.schedule_loop_crash(member);
     }
 
-    /// Connects a state machine to the checker, which then sees everything that it applies.
+    /// Registers the checker to observe every entry that `machine` applies.
     pub(crate) fn with_listener(&self, member: usize, mut machine: Machine<P>) -> Machine<P> {
         machine.set_listener(member, self.checker.clone());
         machine
@@ -97,7 +97,7 @@ impl<P: SystemUnderTest> World<P> {
         self.after(after, SimEvent::Crash { member, incarnation, power: true });
     }
 
-    /// Ends a process. With `power` the power fails, and unsynced writes are lost.
+    /// Crashes a process. With `power_loss`, unsynced writes may be lost.
     pub(crate) fn crash(&mut self, member: usize, power: bool) {
         self.update_damaged(member);
         let lived = self.members[member].process.take().is_some();
@@ -111,7 +111,7 @@ impl<P: SystemUnderTest> World<P> {
         }
         let it = &mut self.members[member];
         it.paused = false;
-        // Some waiting events matter to other members: a sender has to learn that its snapshot was not delivered.
+        // Some queued events affect other members: a sender must learn that its snapshot was not delivered.
         let outlives = |event: &SimEvent<P>| matches!(event, SimEvent::Link(link_event) if link_event.outlives_process());
         let waiting = std::mem::take(&mut it.backlog).into_iter().filter(outlives);
         for link_event in waiting.collect::<Vec<_>>() {
@@ -120,7 +120,7 @@ impl<P: SystemUnderTest> World<P> {
         let it = &mut self.members[member];
         it.wake_at = Instant::NEVER;
         self.trace.note(self.now, (member as u64) << 8 | 10, || {
-            format!("m{} is down; {} unsynced sectors and {} names are lost", member + 1, losses.sectors, losses.names)
+            format!("m{} is down; lost {} unsynced sectors and {} directory entry changes", member + 1, losses.sectors, losses.names)
         });
         if lived {
             P::close_links(self, member);
@@ -131,7 +131,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// A damaged member that no longer abstains was repaired by a leader: it counts as undamaged again.
+    /// Clears the `corrupt` flag once the member stops abstaining, which means that a leader has repaired it.
     pub(crate) fn update_damaged(&mut self, member: usize) {
         let it = &mut self.members[member];
         if let Some(process) = &it.process {
@@ -152,7 +152,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Pauses a process. Its events wait.
+    /// Pauses a process. Its events are queued until it resumes.
     pub(crate) fn pause(&mut self, member: usize, span: Duration) {
         if self.members[member].process.is_some() && !self.members[member].paused {
             self.members[member].paused = true;
@@ -161,12 +161,12 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Resumes a process. All waiting events are handled now, in order.
+    /// Resumes a process and handles its queued events in order.
     pub(crate) fn resume(&mut self, member: usize) {
         if !std::mem::take(&mut self.members[member].paused) {
             return;
         }
-        self.trace.note(self.now, (member as u64) << 8 | 11, || format!("m{} goes on", member + 1));
+        self.trace.note(self.now, (member as u64) << 8 | 11, || format!("m{} resumes", member + 1));
         // Timers that have fired meanwhile are handled with the first event.
         while let Some(event) = self.members[member].backlog.pop_front() {
             self.handle(event);
@@ -174,6 +174,6 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     pub(crate) fn process(&mut self, member: usize) -> &mut Process<P> {
-        self.members[member].process.as_mut().expect("the process runs")
+        self.members[member].process.as_mut().expect("process is running")
     }
 }

@@ -1,14 +1,13 @@
-//! Checks linearizability: each operation must take effect at one moment between its call and its answer.
+//! Checks linearizability: each operation must take effect atomically between its invocation and its response.
 //!
-//! Deciding this in general takes exponential time. Here it is cheap, because each answer names its place, and the committed log
-//! gives the order of all writes. So the operations are replayed in the order of their places, and each answer is compared with a
-//! model. Then one sweep over time shows whether that order contradicts the times of calls and answers. If a client never learned
-//! the outcome of its write, the checker's log tells it.
+//! The general problem takes exponential time. Here it is cheap, because each response carries its log ordinal and the committed
+//! log orders all writes. The operations are replayed in that order against a model, and a single sweep then checks that the
+//! order is consistent with real time. The checker's log supplies the outcome of writes that got no response.
 
 use crate::registers::{self, Change};
 use consensus::{Instant, SmallMap};
 
-/// An operation with its times, its result, and the place where it took effect.
+/// An operation with its timestamps, result and linearization point.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ClientOperationRecord {
     pub(crate) op: u64,
@@ -18,18 +17,17 @@ pub(crate) struct ClientOperationRecord {
     pub(crate) called: Instant,
     /// [`Instant::NEVER`] if the client did not learn the outcome.
     pub(crate) answered: Instant,
-    /// The value of the register that the client was told, if any.
+    /// The register value in the response, if any.
     pub(crate) held: Option<u64>,
-    /// How often the register had been written, if the client was told.
+    /// The register's write count in the response, if any.
     pub(crate) version: Option<u64>,
-    /// For a write, the place of its entry. For a read, the place of the last entry that it saw.
+    /// The ordinal of a write's entry, or of the last entry visible to a read.
     pub(crate) place: u64,
 }
 
-/// Returns the first contradiction.
+/// Returns the first violation as an error.
 pub(crate) fn check(mut operations: Vec<ClientOperationRecord>) -> Result<(), String> {
-    // A read at a place comes after the write at that place.
-    // They are almost in order, which this sort makes use of.
+    // Reads sort after the write with the same ordinal. This sort is fast on the nearly sorted input.
     operations.sort_by_key(|operation| (operation.place, operation.change.is_none(), operation.called, operation.op));
     replay(&operations)?;
     sweep(&operations)
@@ -43,7 +41,7 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
             && held != *register
         {
             let (op, key, place) = (operation.op, operation.key, operation.place);
-            return Err(format!("operation {op} was told that register {key} held {held} at {place}; it held {register}"));
+            return Err(format!("operation {op} observed value {held} in register {key} at {place}; expected {register}"));
         }
         if let Some(change) = operation.change {
             *register = registers::change(*register, change);
@@ -54,17 +52,17 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
         {
             let (op, key, place) = (operation.op, operation.key, operation.place);
             return Err(format!(
-                "operation {op} was told that register {key} was written {said} times by {place}; it was {version}"
+                "operation {op} observed version {said} of register {key} at {place}; expected {version}"
             ));
         }
     }
     Ok(())
 }
 
-/// An operation that was called after another was answered must take effect after it. Goes from the last effect to the first, and
-/// compares each call with the earliest answer among the operations with later effects.
+/// Checks real-time order: an operation invoked after another completed must take effect after it. Iterates backward, comparing
+/// each invocation with the earliest response among the operations that take effect later.
 fn sweep(operations: &[ClientOperationRecord]) -> Result<(), String> {
-    // Reads at the same place may take effect in any order, so a group of equal effects is compared only with later groups.
+    // Reads at the same ordinal may take effect in any order, so each such group is compared only with later groups.
     let mut earliest: Option<ClientOperationRecord> = None;
     let mut group: Option<ClientOperationRecord> = None;
     let mut at = None;
@@ -78,7 +76,8 @@ fn sweep(operations: &[ClientOperationRecord]) -> Result<(), String> {
             && later.answered < operation.called
         {
             return Err(format!(
-                "operation {} took effect at {}, before operation {} at {}, but was called at {} when that had been answered at {}",
+                "operation {} took effect at {}, before operation {} at {}, but was invoked at {}, after the latter \
+                 completed at {}",
                 operation.op, operation.place, later.op, later.place, operation.called, later.answered
             ));
         }
@@ -129,7 +128,7 @@ mod tests {
     #[test]
     fn a_wrong_answer_is_found() {
         let wrong = check(vec![operation(1, Some(7), 0, 10, 0, 1), operation(2, None, 11, 12, 9, 1)]);
-        assert!(wrong.unwrap_err().contains("held 9"));
+        assert!(wrong.unwrap_err().contains("observed value 9"));
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! Checks liveness after the chaos. A core of at least a quorum is healed, and all other faults remain. The core must then elect
-//! a leader within ten election timeouts, answer all requests, agree on the data, and keep the leader.
+//! Checks liveness after the chaos phase. A *core* of at least a quorum is healed, while all other faults remain. The core must
+//! elect a leader within ten election timeouts, serve all requests, converge, and keep that leader.
 //!
-//! Members outside the core are down, paused, cut off, or can only send, or only receive. They must not disturb the core: this is
-//! where plain Raft fails.
+//! Members outside the core are down, paused, isolated, send-only or receive-only. They must not disrupt the core, which basic
+//! Raft does not guarantee.
 
 use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
@@ -15,40 +15,39 @@ use crate::world::{Phase, SimEvent, World, id};
 use consensus::{Consensus, Position, Role};
 use std::time::Duration;
 
-/// How often the last calls are repeated if leadership changed for an accepted reason.
+/// Maximum rounds of final probes. A round is retried after a legitimate leader change.
 const CALLS_MAX: usize = 4;
 
-/// While a member catches up, a client tries to write so many times in an election timeout. The member may make no progress for
-/// `TRIES_MAX` timeouts.
+/// Write attempts per election timeout while a member catches up. The member may stall for `STALLED_TIMEOUTS_MAX` timeouts.
 const STEPS: u32 = 100;
 const TRIES_MAX: u32 = 8;
-/// How many writes a client sends at once meanwhile.
+/// Number of writes in each attempt.
 const WRITES: usize = 20;
-/// A member that catches up may need so many snapshots.
+/// Maximum number of snapshots that a member may need to catch up.
 const SNAPSHOTS_MAX: u64 = 1;
-/// A core may take so many election timeouts to agree. With a window of two small messages, a far member receives only ten
-/// entries a second.
+/// Maximum time, in election timeouts, for the core to converge. With a window of two small messages, a distant member receives
+/// only ten entries per second.
 const CATCHING_UP_MAX: u32 = 1000;
 
-/// How a member takes part after the chaos.
+/// A member's connectivity in the calm phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum MemberConnectivityAfterChaos {
-    /// Nothing passes in either direction.
+    /// Blocked in both directions.
     Apart,
-    /// It receives the core's messages, but the core receives none of its own.
+    /// Receives from the core, but cannot send to it.
     Hears,
-    /// The core receives its messages, but it receives none.
+    /// Sends to the core, but cannot receive from it.
     Speaks,
-    /// Its process stays down.
+    /// The process stays down.
     Down,
-    /// It is cut off until the core has a stable leader. Then it is connected again, and must not disturb the core.
+    /// Isolated until the core has a stable leader, then reconnected. Must not disrupt the core.
     Returns,
-    /// It is part of the core.
+    /// Part of the core.
     Full,
 }
 
 impl<P: SystemUnderTest> World<P> {
-    /// Heals a core, and checks that it works again. False if an invariant was violated.
+    /// Heals a core and checks that it recovers. Returns false if an invariant was violated.
     pub(crate) fn check_liveness(&mut self) -> bool {
         let timeout = self.liveness_timeout();
         let core = self.choose_core();
@@ -60,8 +59,8 @@ impl<P: SystemUnderTest> World<P> {
         if !self.run_until(self.now + timeout * end) {
             return false;
         }
-        // Stops the clients: a learner that needs a snapshot may never catch up while the leader keeps taking new ones and
-        // truncating its log.
+        // Stop the clients: a learner that needs a snapshot may never catch up while the leader keeps taking new ones and
+        // compacting its log.
         if rest > 0 && self.agreed_leader(&core).is_none() {
             self.clients_stopped = true;
         }
@@ -75,7 +74,7 @@ impl<P: SystemUnderTest> World<P> {
             let roles: Vec<String> = core.iter().map(|&member| self.describe(member)).collect();
             self.violate(
                 Invariant::Liveness,
-                format!("so long after all was healed the core has no leader: {}", roles.join("; ")),
+                format!("healed core did not elect a leader in time: {}", roles.join("; ")),
             );
             return false;
         };
@@ -90,7 +89,7 @@ impl<P: SystemUnderTest> World<P> {
         if !P::SESSIONS && !self.catch_up(leader, &returning) {
             return false;
         }
-        // After the request timeout every earlier request is answered or refused.
+        // After the request timeout, every earlier request has completed or failed.
         let end = self.now + self.plan.replica.request_timeout + timeout;
         let core = [core, returning].concat();
         if !self.run_until(end) || !self.await_agreement(&core) {
@@ -120,13 +119,13 @@ impl<P: SystemUnderTest> World<P> {
         self.violation().is_none() && self.disturb_core(&core)
     }
 
-    /// Whether a message takes long, compared with the election timeout.
+    /// Whether network latency is significant relative to the election timeout.
     pub(crate) fn has_slow_network(&self) -> bool {
         self.plan.healthy_conditions.delay.1 * 10 > P::election_timeout(&self.plan.config)
     }
 
-    /// Waits for a leader. On a slow network several members stand for election at the same time again and again, so that takes longer. And a
-    /// member that is still applying what it found in its log may not stand yet.
+    /// Waits for a leader. Allows extra time on a slow network, where votes split repeatedly, and while a member is replaying its
+    /// log and cannot campaign yet.
     pub(crate) fn await_leader(&mut self, core: &[usize]) -> bool {
         let timeout = self.liveness_timeout();
         let (tries, most) = (if self.has_slow_network() { 30 } else { 0 }, CATCHING_UP_MAX);
@@ -147,10 +146,10 @@ impl<P: SystemUnderTest> World<P> {
         status.is_some_and(|status| status.applied < status.committed)
     }
 
-    /// Clients write more than the log holds, while a member that must catch up later is away.
+    /// Writes more entries than the log retains while the rejoining members are still isolated.
     fn write_past_log(&mut self, leader: usize) -> bool {
         let replica::Options { snapshot_entries, entries_kept, .. } = self.plan.replica;
-        // Without snapshots the log is truncated soon after the data file is flushed.
+        // Without snapshots, the log is compacted soon after the data file is flushed.
         let held = entries_kept + if P::HAS_DATA_FILE { 100 } else { snapshot_entries };
         // On a slow network with a small window, catching up would take hours.
         let spared = P::load_changes_leaders(&self.plan.config) || self.has_slow_network();
@@ -167,8 +166,8 @@ impl<P: SystemUnderTest> World<P> {
         true
     }
 
-    /// Returning members must catch up with what was committed when they came back, while a client keeps writing. They may need a snapshot,
-    /// but not one after another.
+    /// Checks that, under write load, rejoining members reach the commit index at the time they rejoined. Each may need one
+    /// snapshot, but no more.
     fn catch_up(&mut self, leader: usize, returning: &[usize]) -> bool {
         let goal = self.checker.borrow().committed.len() as u64;
         let applied = |world: &World<P>| {
@@ -195,13 +194,13 @@ impl<P: SystemUnderTest> World<P> {
             tries = if applied(self) > reached { 0 } else { tries + 1 };
             reached = applied(self);
             if tries > TRIES_MAX {
-                let what = format!("while others write a member that was away stays at place {reached} of {goal}");
+                let what = format!("rejoining member is stuck at ordinal {reached} of {goal} under write load");
                 self.violate(Invariant::Liveness, what);
                 return false;
             }
             let most = installs(self).iter().zip(&installs_before).map(|(now, before)| now - before).max().unwrap_or(0);
             if most > SNAPSHOTS_MAX && P::outruns_writers(&self.plan.config) {
-                let what = format!("a member that was away has got {most} snapshots, and the log was cut before it had read on");
+                let what = format!("rejoining member needed {most} snapshots: the log was compacted before it caught up");
                 self.violate(Invariant::Liveness, what);
                 return false;
             }
@@ -214,8 +213,8 @@ impl<P: SystemUnderTest> World<P> {
         P::election_timeout(&self.plan.config).max(Duration::from_secs(1))
     }
 
-    /// Waits until all members of the core hold the same data, without new writes: a new write would also tell members of an
-    /// older commit that they had missed. A member that is still catching up gets more time as long as it makes progress.
+    /// Waits for the core to converge without new writes, which would mask a missed commit notification. The wait is extended as
+    /// long as members make progress.
     pub(crate) fn await_agreement(&mut self, core: &[usize]) -> bool {
         for _ in 0..CATCHING_UP_MAX {
             let Some(before) = self.describe_difference(core) else { return true };
@@ -223,11 +222,11 @@ impl<P: SystemUnderTest> World<P> {
                 return false;
             }
             if self.describe_difference(core).as_ref() == Some(&before) {
-                self.violate(Invariant::Liveness, format!("nobody has written for long, and {before}"));
+                self.violate(Invariant::Liveness, format!("no progress while idle: {before}"));
                 return false;
             }
         }
-        // The agreement is checked again after the last writes.
+        // Convergence is checked again after the final writes.
         true
     }
 
@@ -240,7 +239,7 @@ impl<P: SystemUnderTest> World<P> {
             everybody.clone().filter(|&member| votes(member) && self.members[member].is_healthy()).collect();
         shuffle(&mut members, &mut self.chance);
         let majority = list.majority();
-        assert!(members.len() >= majority, "more than a minority was wiped or damaged");
+        assert!(members.len() >= majority, "more than a minority was wiped or corrupted");
         // A leader outside the core is the hardest case.
         if let Some(leader) = self.leader()
             && self.chance.one_in(1, 2)
@@ -295,7 +294,7 @@ impl<P: SystemUnderTest> World<P> {
         (0..self.members.len()).map(|member| draw(self, member)).collect()
     }
 
-    /// Whether a member may return. One in a higher term than the core would rightly depose the leader, so it may not.
+    /// A member with a higher term than the core must not rejoin, because it would legitimately depose the leader.
     fn may_return(&self, member: usize, core: &[usize]) -> bool {
         let checker = self.checker.borrow();
         let core_term = core.iter().map(|&member| checker.members[member].term).max().unwrap_or(0);
@@ -306,7 +305,7 @@ impl<P: SystemUnderTest> World<P> {
     fn reconnect_returning(&mut self, outside: &[MemberConnectivityAfterChaos]) {
         let healthy_conditions = self.plan.healthy_conditions;
         for member in (0..outside.len()).filter(|&member| outside[member] == MemberConnectivityAfterChaos::Returns) {
-            self.trace.note(self.now, 21, || TraceLine::Fault(format!("m{} returns", member + 1)));
+            self.trace.note(self.now, 21, || TraceLine::Fault(format!("m{} rejoins", member + 1)));
             let there = |&other: &usize| {
                 other != member
                     && matches!(outside[other], MemberConnectivityAfterChaos::Full | MemberConnectivityAfterChaos::Returns)
@@ -388,7 +387,7 @@ impl<P: SystemUnderTest> World<P> {
             let follows = match record.role {
                 Role::Leader => member == leader,
                 Role::Follower { leader: followed } => followed == led,
-                // An observer may have a follower in the leader's place.
+                // An observer may replicate from a follower instead of the leader.
                 Role::Learner { leader: followed } => {
                     let master = checker.members.iter().find(|master| master.alive && Some(master.id) == followed);
                     followed == led || master.is_some_and(|master| master.role == Role::Follower { leader: led })
@@ -417,7 +416,7 @@ impl<P: SystemUnderTest> World<P> {
         )
     }
 
-    /// Sends one write and one read to each member of the core. Returns their numbers.
+    /// Sends one write and one read to each member of the core. Returns the operation numbers.
     pub(crate) fn call_every_member(&mut self, core: &[usize]) -> Vec<u64> {
         let mut operations = Vec::new();
         for &member in core {
@@ -433,7 +432,7 @@ impl<P: SystemUnderTest> World<P> {
         if now != changes || self.agreed_leader(core) != Some(leader) {
             let roles: Vec<String> = core.iter().map(|&member| self.describe(member)).collect();
             let what = format!(
-                "m{} led a healed core, and the leader changed {} times after that: {}",
+                "m{} was leader of the healed core, but leadership then changed {} times: {}",
                 leader + 1,
                 now - changes,
                 roles.join("; ")
@@ -445,14 +444,14 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn check_answers(&mut self, core: &[usize], last: &[u64]) {
         for &op in last {
             if !self.workload.succeeded(op) {
-                let what = format!("a healed core did not serve: {}", self.workload.describe(op));
+                let what = format!("request to the healed core failed: {}", self.workload.describe(op));
                 self.violate(Invariant::Liveness, what);
             }
         }
         for &member in core {
             let pending = self.members[member].process.as_ref().map_or(0, |process| process.replica.status().pending);
             if pending > 0 {
-                self.violate(Invariant::Liveness, format!("member {} still owes {pending} answers", member + 1));
+                self.violate(Invariant::Liveness, format!("member {} still has {pending} pending requests", member + 1));
             }
         }
     }
@@ -471,17 +470,17 @@ impl<P: SystemUnderTest> World<P> {
             .map(|process| (consensus::StateMachine::applied(process.replica.machine()), process.replica.machine().digest()))
             .collect();
         if states.len() < core.len() || states.windows(2).any(|pair| pair[0] != pair[1]) {
-            return Some(format!("the members of a healed core differ: (applied, digest) {states:?}"));
+            return Some(format!("members of the healed core differ: (applied, digest) {states:?}"));
         }
         let checker = self.checker.borrow();
         let committed = checker.committed.last().map_or(Position::ZERO, |last| last.position);
         let applied = states.first().map_or(Position::ZERO, |state| state.0);
         if applied != committed {
-            return Some(format!("a healed core has applied all up to {applied}, and {committed} is committed"));
+            return Some(format!("healed core has applied up to {applied}, but {committed} is committed"));
         }
-        // Each log's end is named: `await_agreement` takes a change of this text for progress.
+        // Include the end of each log: `await_convergence` treats any change in this text as progress.
         let ends: Vec<Position> = core.iter().map(|&member| checker.members[member].last()).collect();
         (!P::SESSIONS && ends.iter().any(|&end| end != committed))
-            .then(|| format!("{committed} is committed, and the logs of a healed core end at {ends:?}"))
+            .then(|| format!("{committed} is committed, but the logs of the healed core end at {ends:?}"))
     }
 }

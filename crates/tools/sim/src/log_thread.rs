@@ -1,4 +1,4 @@
-//! Simulates the disk side of a process: the log's thread, which syncs all waiting writes at once, and the writing of snapshots.
+//! Simulates a process's disk I/O: snapshot writing, and the log thread with its group commit.
 
 use crate::fault::Fault;
 use crate::invariant::Invariant;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use storage::LogStep;
 
 impl<P: SystemUnderTest> World<P> {
-    /// A disk operation has ended.
+    /// Handles the completion of a disk operation.
     pub(crate) fn on_disk(&mut self, member: usize, incarnation: u64, event: DiskEvent) {
         if !self.is_running(member, incarnation) {
             return;
@@ -31,7 +31,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// The log's thread takes all waiting writes, writes them and begins a sync.
+    /// Writes all queued jobs as one batch and starts a sync.
     fn take_jobs(&mut self, member: usize) {
         let disk = self.members[member].disk.clone();
         let syncs_before = disk.folder_syncs();
@@ -57,7 +57,7 @@ impl<P: SystemUnderTest> World<P> {
                 LogStep::Remove => {
                     let removed = (0..removals).try_fold(true, |_, _| store.remove_next());
                     log_schedule.removed(*removed.as_ref().unwrap_or(&false));
-                    // A crash can leave a cut half done.
+                    // Yield, so that a crash can interrupt the compaction.
                     if removed.is_ok() && log_jobs.is_empty() {
                         *log_thread = LogThreadState::Waking;
                         break Ok(());
@@ -79,7 +79,7 @@ impl<P: SystemUnderTest> World<P> {
             LogThreadState::Syncing(_) | LogThreadState::Installing => Some(DiskEvent::Synced),
         };
         if kept_waiting > 1 && !P::SESSIONS {
-            let what = format!("member {} synced a folder {kept_waiting} times while writes waited", member + 1);
+            let what = format!("member {} ran {kept_waiting} directory syncs while writes were pending", member + 1);
             return self.violate(Invariant::Liveness, what);
         }
         if let Err(fault) = written {
@@ -91,13 +91,12 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// The log's thread has finished its current job.
     fn finish_log_job(&mut self, member: usize) {
         let incarnation = self.members[member].incarnation;
         match self.process(member).log_thread {
             LogThreadState::Syncing(ticket) => self.end_sync(member, ticket),
             LogThreadState::Installing => self.end_install(member),
-            LogThreadState::Idle | LogThreadState::Waking => unreachable!("the thread has no job"),
+            LogThreadState::Idle | LogThreadState::Waking => unreachable!("log thread has no active job"),
         }
         if self.is_running(member, incarnation) {
             self.take_jobs(member);
@@ -114,27 +113,27 @@ impl<P: SystemUnderTest> World<P> {
         self.step(member, Input::Persisted { ticket });
     }
 
-    /// The replica installs the snapshot that arrived. The thread does that after all earlier writes.
+    /// Queues the installation of the received snapshot behind all earlier writes.
     pub(crate) fn install(&mut self, member: usize, entries: Vec<Entry>) {
         match self.process(member).arrived_snapshot.take() {
             Some(arrived) => self.give_job(member, LogJob::Install(arrived, entries)),
             None => self
-                .violate(Invariant::SnapshotsAreWhole, format!("member {} installs a snapshot that never arrived", member + 1)),
+                .violate(Invariant::SnapshotsAreWhole, format!("member {} is installing a snapshot that it never received", member + 1)),
         }
     }
 
     fn end_install(&mut self, member: usize) {
-        // The checker follows one machine at a time, so the old one is done before the new one is made.
+        // The checker tracks one state machine per member, so drain the old one before creating the new one.
         self.take_reports(member);
         if self.members[member].process.is_none() {
             return;
         }
         let Some(LogJob::Install(arrived, entries)) = self.process(member).log_jobs.pop_front() else {
-            unreachable!("the install job is still the first")
+            unreachable!("install job is at the front of the queue")
         };
         let Some((snapshot, machine)) = P::install(self, member, arrived, entries) else { return };
         self.trace.note(self.now, (member as u64) << 8 | 5, || {
-            format!("m{} installed the snapshot of {}", member + 1, snapshot.position)
+            format!("m{} installed the snapshot at {}", member + 1, snapshot.position)
         });
         self.feed(member, Event::Installed { snapshot, machine: Box::new(machine) });
     }
@@ -156,7 +155,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Writes the next chunk, while the machine goes on. After the last one the snapshot is synced.
+    /// Writes the next chunk while the state machine keeps running. Syncs the snapshot after the last chunk.
     pub(crate) fn write_snapshot_chunk(&mut self, member: usize, snapshot: Snapshot, mut chunks: DetachedSnapshot) {
         let Some(chunk) = chunks.next() else {
             let latency = self.sync_latency(member);
@@ -179,7 +178,7 @@ impl<P: SystemUnderTest> World<P> {
         match store.publish(kept) {
             Ok(()) => {
                 self.trace.note(self.now, (member as u64) << 8 | 6, || {
-                    format!("m{} took a snapshot of {}", member + 1, snapshot.position)
+                    format!("m{} took a snapshot at {}", member + 1, snapshot.position)
                 });
                 self.checker.borrow_mut().snapshot_saved(member, snapshot.position);
                 self.feed(member, Event::SnapshotSaved(snapshot));
@@ -188,7 +187,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// A disk operation has failed: the process reports it and stops.
+    /// Reports a failed disk operation and stops the process.
     pub(crate) fn disk_failed(&mut self, member: usize, error: &dyn std::fmt::Display) {
         let cause = self.members[member].disk.cause();
         let line = || format!("m{}: {error}", member + 1);
@@ -197,11 +196,11 @@ impl<P: SystemUnderTest> World<P> {
             Some(crate::disk::FailureCause::Sync) => self.fault(Fault::FailedSync, line),
             Some(crate::disk::FailureCause::Write) => self.fault(Fault::FailedWrite, line),
             Some(crate::disk::FailureCause::Read) => self.fault(Fault::FailedRead, line),
-            // The member names the damaged file, and stays down until it is repaired.
+            // The member reports the corrupt file and stays down until it is repaired.
             None if self.members[member].silently_damaged => self.members[member].restart_policy = RestartPolicy::StayDown,
-            None => return self.violate(Invariant::NoCrash, format!("member {} stopped without cause: {error}", member + 1)),
+            None => return self.violate(Invariant::NoCrash, format!("member {} stopped without an injected fault: {error}", member + 1)),
         }
-        // After a failed sync the page cache cannot be trusted: only the data on the disk counts.
+        // The page cache cannot be trusted after a failed sync, so keep only durable data.
         let power = !matches!(cause, Some(crate::disk::FailureCause::Read | crate::disk::FailureCause::Write));
         self.crash(member, power);
     }
@@ -212,7 +211,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 }
 
-/// What a job wants written, or the job, if it is another one.
+/// Extracts the writes of a persist job. Returns any other job as the error.
 fn writes<P: SystemUnderTest>(job: LogJob<P>) -> Result<Vec<Persist>, LogJob<P>> {
     if let LogJob::Persist(persist) = job { Ok(vec![persist]) } else { Err(job) }
 }

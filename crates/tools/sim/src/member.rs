@@ -1,4 +1,4 @@
-//! A simulated member: its process, and what survives the process.
+//! A simulated member: its process and the state that outlives it.
 
 use crate::checked_core::CheckedCore;
 use crate::clock::Clock;
@@ -11,45 +11,44 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use storage::LogSchedule;
 
-/// A member, whether its process runs or not.
+/// A running or stopped member.
 pub(crate) struct Member<P: SystemUnderTest> {
     pub(crate) disk: SimDisk,
     pub(crate) clock: Clock,
     pub(crate) process: Option<Process<P>>,
-    /// Counts the starts of its process.
+    /// Number of process starts.
     pub(crate) incarnation: u64,
     pub(crate) restart_policy: RestartPolicy,
-    /// It has started before. On an empty disk it must not vote again.
+    /// Whether the member has ever started. If so, it must not vote with an empty disk.
     pub(crate) has_started: bool,
-    /// Whether its process is paused, until when, and the events that wait for it.
+    /// While the process is paused, its events are queued in `backlog`.
     pub(crate) paused: bool,
     pub(crate) paused_until: Instant,
     pub(crate) backlog: VecDeque<crate::world::SimEvent<P>>,
-    /// When its timer fires next.
+    /// Time of the next timer event.
     pub(crate) wake_at: Instant,
-    /// The shortest and the longest time of a sync.
+    /// Minimum and maximum sync latency.
     pub(crate) sync_latency: (Duration, Duration),
-    /// The next sync takes this much longer.
+    /// Extra latency of the next sync.
     pub(crate) next_sync_delay: Duration,
-    /// How many more times it crashes right after its start.
+    /// Remaining crashes in the current crash loop.
     pub(crate) crash_loop: u32,
-    /// The next recovery is interrupted.
+    /// Whether to crash during the next recovery.
     pub(crate) interrupt_recovery: bool,
     pub(crate) chance: Chance,
-    /// Its log was damaged, and no leader has repaired it yet.
+    /// The log is corrupt, and no leader has repaired it yet.
     pub(crate) damaged: bool,
-    /// Some of its data was damaged, and it was not told. It may notice that at any time.
+    /// Data was silently corrupted. The member may detect this at any time.
     pub(crate) silently_damaged: bool,
-    /// Its disk was replaced by an empty one.
     pub(crate) wiped: bool,
-    /// An operator has not started it yet, or has switched it off for good.
+    /// The operator has not started the member yet, or has decommissioned it.
     pub(crate) switched_off: bool,
-    /// How many timeouts it has handled at the same time.
+    /// Number of back-to-back timeouts handled.
     pub(crate) spins: u32,
 }
 
 impl<P: SystemUnderTest> Member<P> {
-    /// Whether it keeps its synced data, and may vote.
+    /// Whether the member has all its synced data and may vote.
     pub(crate) fn is_healthy(&self) -> bool {
         !self.wiped && !self.damaged && !self.silently_damaged && self.restart_policy == RestartPolicy::Restart
     }
@@ -58,9 +57,7 @@ impl<P: SystemUnderTest> Member<P> {
 /// Whether a stopped member is started again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RestartPolicy {
-    /// It runs, or will be started again.
     Restart,
-    /// It stays down for good.
     StayDown,
 }
 
@@ -70,54 +67,51 @@ pub(crate) struct Process<P: SystemUnderTest> {
     pub(crate) replica: Replica<Machine<P>, P::Codec>,
     pub(crate) queues: MemberQueues,
     pub(crate) store: P::Store,
-    /// Jobs that the log's thread has not taken yet.
+    /// Jobs queued for the log thread.
     pub(crate) log_jobs: VecDeque<LogJob<P>>,
-    /// Chooses what it does next, as in the server.
+    /// The server's scheduler for the log thread.
     pub(crate) log_schedule: LogSchedule<LogJob<P>>,
-    /// What the log's thread does now.
     pub(crate) log_thread: LogThreadState,
-    /// Its own snapshot, and the chunks that are not written yet.
+    /// The local snapshot being saved, and its remaining chunks.
     pub(crate) saving: Option<(Snapshot, consensus::DetachedSnapshot)>,
-    /// A snapshot that has arrived, and that the replica has not accepted or refused yet.
+    /// A received snapshot that the replica has not yet accepted or rejected.
     pub(crate) arrived_snapshot: Option<ArrivedSnapshot<P>>,
 }
 
 impl<P: SystemUnderTest> Process<P> {
-    /// When the first of its timers fires.
+    /// The earliest timer deadline.
     pub(crate) fn deadline(&self) -> Instant {
         self.protocol.deadline().min(self.replica.deadline())
     }
 }
 
-/// A job for the log's thread. Jobs are done in order.
+/// A job for the log thread. Jobs run in order.
 pub(crate) enum LogJob<P: SystemUnderTest> {
     /// Write, and sync together with other waiting writes.
     Persist(consensus::Persist),
-    /// Install a snapshot that arrived, with the entries after it.
+    /// Install a received snapshot and the entries that follow it.
     Install(ArrivedSnapshot<P>, Vec<Entry>),
-    /// Cut the log up to and including an index.
+    /// Compact the log up to and including this index.
     Cut(u64),
 }
 
-/// What the log's thread does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LogThreadState {
-    /// It has no job.
     Idle,
-    /// It was woken, and has not taken its jobs yet.
+    /// Woken, but has not dequeued its jobs yet.
     Waking,
-    /// It syncs all writes up to this ticket.
+    /// Syncing all writes up to this ticket.
     Syncing(Ticket),
-    /// It installs a snapshot.
+    /// Installing a snapshot.
     Installing,
 }
 
-/// A disk operation of a process has ended.
+/// Completion of a disk operation.
 #[derive(Debug)]
 pub(crate) enum DiskEvent {
-    /// The log's thread takes its jobs.
+    /// The log thread dequeues its jobs.
     Wake,
-    /// The current job of the log's thread is done.
+    /// The log thread has finished its current job.
     Synced,
     /// Old entries were read.
     Fetched(FetchRecipient, Vec<Entry>),

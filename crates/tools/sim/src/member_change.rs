@@ -1,23 +1,23 @@
-//! Changes of a cluster's members through its log. The register map and the checker both follow them.
+//! Membership changes replicated through the log. Both the register map and the checker apply them.
 
 use consensus::{Configuration, NodeId};
 use std::fmt;
 
-/// A change of one member.
+/// A single-member configuration change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum MemberChange {
-    /// A voter from the beginning is entered into the state machine's list. That changes nothing else.
+    /// Registers an initial voter in the state machine's membership, without changing the configuration.
     List(NodeId),
     /// A new member joins as a learner.
     Add(NodeId),
     /// A learner becomes a voter.
     Promote(NodeId),
-    /// A member leaves for good.
+    /// A member is permanently removed.
     Remove(NodeId),
 }
 
 impl MemberChange {
-    /// The configuration after this change. A change that comes twice or too late changes nothing.
+    /// Returns the resulting configuration. Duplicate and stale changes have no effect.
     pub(crate) fn applied_to(self, before: &Configuration) -> Configuration {
         let mut after = before.clone();
         match self {
@@ -41,10 +41,10 @@ impl MemberChange {
 impl fmt::Display for MemberChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            MemberChange::List(id) => write!(f, "m{} is a member", id.0),
-            MemberChange::Add(id) => write!(f, "m{} joins as a learner", id.0),
-            MemberChange::Promote(id) => write!(f, "m{} becomes a voter", id.0),
-            MemberChange::Remove(id) => write!(f, "m{} leaves", id.0),
+            MemberChange::List(id) => write!(f, "register initial member m{}", id.0),
+            MemberChange::Add(id) => write!(f, "add learner m{}", id.0),
+            MemberChange::Promote(id) => write!(f, "promote m{}", id.0),
+            MemberChange::Remove(id) => write!(f, "remove m{}", id.0),
         }
     }
 }
@@ -52,7 +52,7 @@ impl fmt::Display for MemberChange {
 /// Whether every quorum of one configuration shares a member with every quorum of the other.
 pub(crate) fn share_quorums(one: &Configuration, other: &Configuration) -> bool {
     let both = one.voters.intersection(&other.voters).count();
-    // How many of both a quorum needs if it has as many others as there are.
+    // Minimum number of common voters in any quorum.
     let needed = |configuration: &Configuration| configuration.majority().saturating_sub(configuration.voters.len() - both);
     needed(one) + needed(other) > both
 }
@@ -71,7 +71,7 @@ mod tests {
             assert!(share_quorums(&of(1..=count), &of(1..=count)));
             assert!(share_quorums(&of(1..=count), &of(1..=count + 1)));
         }
-        assert!(!share_quorums(&of(1..=5), &of(1..=3)), "1, 4 and 5 against 2 and 3");
+        assert!(!share_quorums(&of(1..=5), &of(1..=3)), "quorums [1, 4, 5] and [2, 3] are disjoint");
         assert!(!share_quorums(&of([1]), &of(1..=3)));
         assert!(!share_quorums(&of(1..=3), &of([1, 2, 4])));
     }

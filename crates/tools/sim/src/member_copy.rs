@@ -1,11 +1,10 @@
-//! Copies of members. An operator who tries out a backup may start one while the original cluster still runs.
+//! Copies of members, such as an operator might start to test a backup while the original cluster is running.
 //!
-//! A copy is a process on a copy of a member's folder, started elsewhere. It connects to the other members with the id of the
-//! original. Whether they accept it depends on the protocol ([`SystemUnderTest::accepts_copy`]). The checker does not observe
-//! copies, but it finds the harm that they do to members.
+//! A copy runs elsewhere on a copy of a member's data directory, and connects to the peers with the original's id. Whether they
+//! accept it depends on the protocol ([`SystemUnderTest::accepts_copy`]). The checker does not observe copies, but detects the
+//! violations that they cause in members.
 //!
-//! Copies have their own random numbers. So as long as no member accepts one, the members of a seed behave exactly as without
-//! copies.
+//! Copies use a separate RNG, so a run is unaffected by them unless a member accepts one.
 
 use crate::fault::Fault;
 use crate::system_under_test::{CoreOutput, Message, Store, SystemUnderTest};
@@ -15,14 +14,14 @@ use consensus::{Chance, Consensus, Input, Instant, LinkKind, LinkLoss, Output};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The delay between a copy and a member. It is constant, so that messages keep their order.
+/// Latency between a copy and a member. Constant, to preserve message order.
 const DELAY: Duration = Duration::from_millis(1);
-/// The time between two attempts of a copy to connect to members.
+/// Minimum and maximum interval between a copy's connection attempts.
 const CONNECT_INTERVAL: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(300));
-/// Incarnations of copies begin here. Members never reach such a number.
+/// First incarnation number for copies, beyond any that a member reaches.
 const FIRST_INCARNATION: u64 = 1 << 32;
 
-/// The copies of a run. Only one runs at a time.
+/// Starts and stops the copies, at most one at a time.
 pub(crate) struct MemberCopyInjector<P: SystemUnderTest> {
     chance: Chance,
     running: Option<MemberCopy<P>>,
@@ -36,35 +35,33 @@ struct MemberCopy<P: SystemUnderTest> {
     core: P::Core,
     store: P::Store,
     wake_at: Instant,
-    /// For each member that has accepted it: the member's incarnation.
+    /// The incarnation of each member that has accepted the copy.
     accepted_by: Vec<Option<u64>>,
 }
 
-/// An event of a copy.
 #[derive(Debug)]
 pub(crate) enum CopyEvent<P: SystemUnderTest> {
-    /// A member's folder is copied, and a process is started on the copy.
+    /// Copy a member's data directory and start a process on it.
     Start,
-    /// The process is stopped.
     Stop,
-    /// Its timer fires.
+    /// The copy's timer fires.
     Timeout,
-    /// It tries to connect to all members.
+    /// The copy dials all members.
     ConnectToAll,
-    /// It tries to connect to a member.
+    /// The copy dials one member.
     Connect { member: usize },
-    /// It receives an input.
+    /// The copy receives an input.
     Receive(Input<Message<P>>),
-    /// A member receives a message from it.
+    /// A member receives a message from the copy.
     Deliver { to: usize, message: Message<P> },
-    /// A member has closed the link to it.
+    /// A member has closed its link to the copy.
     LinkClosed { member: usize },
     /// A member learns that the copy is gone.
     LinkLost { member: usize, of: usize, incarnation: u64 },
 }
 
 impl<P: SystemUnderTest> CopyEvent<P> {
-    /// The member whose process must run for this event.
+    /// The member that must be running to handle this event.
     pub(crate) fn process(&self) -> Option<usize> {
         match self {
             CopyEvent::Connect { member }
@@ -81,14 +78,13 @@ impl<P: SystemUnderTest> MemberCopyInjector<P> {
         MemberCopyInjector { chance: Chance::new(seed ^ 0x00c0_91e5), running: None, incarnation: FIRST_INCARNATION }
     }
 
-    /// Draws whether this run has copies.
+    /// Randomly decides whether this run has copies.
     pub(crate) fn draw(&mut self) -> bool {
         self.chance.one_in(1, 2)
     }
 }
 
 impl<P: SystemUnderTest> World<P> {
-    /// Schedules the start of the next copy.
     pub(crate) fn schedule_next_copy(&mut self) {
         let after = self.copies.chance.between(Duration::from_millis(500), Duration::from_secs(10));
         self.schedule_copy_event(after, CopyEvent::Start);
@@ -144,7 +140,7 @@ impl<P: SystemUnderTest> World<P> {
         self.copies.incarnation += 1;
         self.fault(Fault::Copy, || format!("of m{}, started elsewhere", of + 1));
         self.copies.running = self.open_copy(of);
-        // Longer than most members are down, so that a copy may connect while the original is down.
+        // Longer than most downtimes, so that a copy may connect while the original is down.
         let run_time = self.copies.chance.between(Duration::from_secs(2), Duration::from_secs(30));
         self.schedule_copy_event(run_time, CopyEvent::Stop);
         self.schedule_copy_event(DELAY, CopyEvent::Timeout);
@@ -153,8 +149,8 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Opens the copied disk, and starts a core on it as a member does. `None` if the disk holds no valid member, which is a
-    /// violation.
+    /// Opens the copied disk and starts a core through the normal startup path. Returns `None` if the disk holds no valid member,
+    /// which is a violation.
     fn open_copy(&mut self, of: usize) -> Option<MemberCopy<P>> {
         let (disk, chance) = (self.members[of].disk.copy(self.copies.chance.fork()), self.copies.chance.fork());
         let disk = std::mem::replace(&mut self.members[of].disk, disk);
@@ -187,7 +183,7 @@ impl<P: SystemUnderTest> World<P> {
         self.step_copy(Input::Timeout);
     }
 
-    /// Gives the core an input, and carries out its outputs.
+    /// Steps the copy's core and executes its outputs.
     fn step_copy(&mut self, input: Input<Message<P>>) {
         let Some(mut copy) = self.copies.running.take() else { return };
         let (mut inputs, mut outputs) = (VecDeque::from([input]), Vec::new());
@@ -204,7 +200,7 @@ impl<P: SystemUnderTest> World<P> {
         self.copies.running = Some(copy);
     }
 
-    /// Carries out an output. Returns the next input, if there is one at once.
+    /// Executes an output. Returns the resulting input, if it is available immediately.
     fn carry_out_for_copy(&mut self, store: &mut P::Store, output: CoreOutput<P>) -> Option<Input<Message<P>>> {
         match output {
             Output::Persist(persist) => {
@@ -239,7 +235,6 @@ impl<P: SystemUnderTest> World<P> {
         self.copies.running.as_ref().is_some_and(accepts_copy)
     }
 
-    /// Whether there is a copy of this member.
     pub(crate) fn has_copy(&self, of: usize) -> bool {
         self.copies.running.as_ref().is_some_and(|copy| copy.of == of)
     }
@@ -254,7 +249,7 @@ impl<P: SystemUnderTest> World<P> {
             return self.schedule_copy_event(DELAY, CopyEvent::Receive(refused));
         }
         self.trace
-            .note(self.now, (member << 8 | of << 16 | 25) as u64, || format!("m{} takes the copy for m{}", member + 1, of + 1));
+            .note(self.now, (member << 8 | of << 16 | 25) as u64, || format!("m{} accepts the copy as m{}", member + 1, of + 1));
         let incarnation = self.members[member].incarnation;
         P::drop_link_for_copy(self, member, of);
         if !self.is_running(member, incarnation) {
@@ -282,14 +277,14 @@ impl<P: SystemUnderTest> World<P> {
         self.schedule_copy_event(DELAY, CopyEvent::Receive(Input::Receive { from: id(from), message }));
     }
 
-    /// A member closes its link to the original, which leads to the copy.
+    /// Closes `member`'s link to `original`, if the copy is at the other end.
     pub(crate) fn close_link_to_copy(&mut self, member: usize, of: usize) {
         if self.is_linked_to_copy(member, of) {
             self.schedule_copy_event(Duration::ZERO, CopyEvent::LinkClosed { member });
         }
     }
 
-    /// A member drops the copy, because it has reached the original or closes the link.
+    /// Disconnects `member` from the copy, because it reached the original or closed the link.
     pub(crate) fn unlink_copy(&mut self, member: usize, of: usize) {
         if !self.is_linked_to_copy(member, of) {
             return;

@@ -1,7 +1,7 @@
 //! The two queues between a member's protocol and its replica.
 //!
-//! In most runs a message is taken at once, as on one thread. In the others each half has a thread of its own: messages take time, and
-//! now and then a queue stands still for longer than an election takes.
+//! Most runs deliver messages immediately, as on a single thread. The others simulate one thread for each side: messages are
+//! delayed, and a queue occasionally stalls for longer than an election takes.
 
 use crate::fault::Fault;
 use crate::system_under_test::SystemUnderTest;
@@ -11,28 +11,28 @@ use replica::{Event, ProtocolCommand, ProtocolReport};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// How long a thread may take to wake up.
+/// Maximum thread wakeup latency.
 const WAKE_UP_MAX: Duration = Duration::from_micros(300);
-/// So often a stalled queue looks whether the chaos is over.
+/// Interval at which a stalled queue checks whether the chaos phase has ended.
 const STALL_LOOK: Duration = Duration::from_millis(20);
 
-/// The half of a member that a queue leads to.
+/// The consumer of a queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum MemberHalf {
     Protocol,
     Replica,
 }
 
-/// The messages under way in one process.
+/// In-flight messages within one process.
 #[derive(Default)]
 pub(crate) struct MemberQueues {
     pub(crate) commands: VecDeque<ProtocolCommand>,
     pub(crate) reports: VecDeque<ProtocolReport>,
-    /// For each half: whether it is about to take its messages.
+    /// Whether a wakeup is scheduled, indexed by `MemberThread`.
     is_woken: [bool; 2],
 }
 
-/// Draws whether the halves of a run's members have a thread each. If so, the result decides their delays.
+/// Decides whether protocol and replica run on separate threads. If so, returns the RNG for their delays.
 pub(crate) fn draw_threads(seed: u64, wanted: Option<bool>) -> Option<Chance> {
     let mut chance = Chance::new(seed ^ 0x0074_7265_6164);
     let drawn = chance.one_in(1, 3);
@@ -40,7 +40,7 @@ pub(crate) fn draw_threads(seed: u64, wanted: Option<bool>) -> Option<Chance> {
 }
 
 impl<P: SystemUnderTest> World<P> {
-    /// Passes on what the halves have said to each other, now or later. `replica_worked`: the replica has just handled an event.
+    /// Delivers the queued messages or schedules their delivery. `replica_ran` is true if the replica has just handled an event.
     pub(crate) fn exchange(&mut self, member: usize, mut replica_worked: bool) {
         if self.thread_delays.is_some() {
             self.wake_half(member, MemberHalf::Protocol);
@@ -66,7 +66,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// True if there were any.
+    /// Returns true if any report was handled.
     pub(crate) fn take_reports(&mut self, member: usize) -> bool {
         let mut took = false;
         while let Some(report) = self.members[member].process.as_mut().and_then(|it| it.queues.reports.pop_front()) {
@@ -90,7 +90,7 @@ impl<P: SystemUnderTest> World<P> {
         if self.phase == Phase::Chaos && chance.one_in(1, 1_000) {
             let span = chance.between(Duration::ZERO, P::election_timeout(&self.plan.config) * 3);
             stalled_until = self.now + span;
-            self.fault(Fault::StalledThread, || format!("m{}: messages to its {half:?} wait for {span:?}", member + 1));
+            self.fault(Fault::StalledThread, || format!("m{}: queue to the {half:?} thread stalls for {span:?}", member + 1));
         }
         let incarnation = self.members[member].incarnation;
         self.after(delay, SimEvent::ThreadWakes { member, incarnation, half, stalled_until });

@@ -1,4 +1,4 @@
-//! The network between the members: which messages pass, and when they arrive. The state of links is kept by each protocol.
+//! The simulated network, which decides whether and when messages arrive. Each protocol tracks its own link state.
 
 use consensus::{Chance, Instant};
 use std::time::Duration;
@@ -11,10 +11,10 @@ pub(crate) struct Network {
     chance: Chance,
 }
 
-/// The path from one member to another. The way back is a path of its own.
+/// A unidirectional path between two members.
 #[derive(Clone, Debug)]
 pub(crate) struct Path {
-    /// How many faults block the path now.
+    /// Number of faults that currently block the path.
     cuts: u32,
     pub(crate) conditions: PathConditions,
 }
@@ -22,15 +22,15 @@ pub(crate) struct Path {
 /// The delays and losses on a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct PathConditions {
-    /// The shortest and the longest normal delay.
+    /// Minimum and maximum normal delay.
     pub(crate) delay: (Duration, Duration),
-    /// How many messages in a million are lost.
+    /// Loss rate in parts per million (ppm).
     pub(crate) drop: u64,
-    /// How many in a million are duplicated.
+    /// Duplication rate in ppm.
     pub(crate) duplicate: u64,
-    /// How many in a million are overtaken by later ones.
+    /// Reordering rate in ppm.
     pub(crate) reorder: u64,
-    /// How many in a million are delayed much longer than usual.
+    /// Rate of unusually long delays in ppm.
     pub(crate) long_delay: u64,
 }
 
@@ -41,22 +41,19 @@ impl PathConditions {
     }
 }
 
-/// What happens to a message.
+/// The outcome of sending a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Delivery {
     /// The path is blocked.
     Blocked,
-    /// The message is lost.
     Lost,
-    /// The message arrives.
     Arrives {
-        /// When it arrives.
         at: Instant,
-        /// When a duplicate arrives, if there is one.
+        /// Arrival time of the duplicate, if any.
         again: Option<Instant>,
         /// Later messages may overtake it.
         reordered: bool,
-        /// It takes much longer than usual.
+        /// The message has an unusually long delay.
         delayed: bool,
     },
 }
@@ -77,7 +74,6 @@ impl Network {
         &mut self.paths[from * self.members + to]
     }
 
-    /// Whether messages pass from one member to the other.
     pub(crate) fn passes(&self, from: usize, to: usize) -> bool {
         self.path(from, to).cuts == 0
     }
@@ -87,12 +83,12 @@ impl Network {
         self.passes(one, other) && self.passes(other, one)
     }
 
-    /// One more fault blocks the path.
+    /// Blocks the path. Calls nest.
     pub(crate) fn cut(&mut self, from: usize, to: usize) {
         self.path_mut(from, to).cuts += 1;
     }
 
-    /// One fault less blocks the path.
+    /// Undoes one `block`.
     pub(crate) fn mend(&mut self, from: usize, to: usize) {
         let path = self.path_mut(from, to);
         path.cuts = path.cuts.saturating_sub(1);
@@ -105,13 +101,13 @@ impl Network {
         path.conditions = conditions;
     }
 
-    /// A normal delay on the path.
+    /// Samples a normal delay for the path.
     pub(crate) fn delay(&mut self, from: usize, to: usize) -> Duration {
         let (low, high) = self.path(from, to).conditions.delay;
         self.chance.between(low, high)
     }
 
-    /// An additional long delay, if this message gets one.
+    /// Samples an additional long delay, which is usually zero.
     pub(crate) fn extra_delay(&mut self, from: usize, to: usize) -> Duration {
         let long_delay = self.path(from, to).conditions.long_delay;
         if long_delay > 0 && self.chance.one_in(long_delay, MILLION) {
@@ -121,8 +117,8 @@ impl Network {
         }
     }
 
-    /// Decides what happens to a message that is sent now. `last` is the arrival of the previous message of its stream, which
-    /// this one must not overtake.
+    /// Decides the outcome of a message sent at `now`. `last` is the arrival time of the stream's previous message, which must
+    /// not be overtaken.
     pub(crate) fn send(&mut self, now: Instant, from: usize, to: usize, last: &mut Instant) -> Delivery {
         let chance = &mut self.chance;
         let path = &self.paths[from * self.members + to];
@@ -137,7 +133,7 @@ impl Network {
         let delay = if delayed { heavy_tailed_delay(chance) } else { chance.between(low, high) };
         let reordered = reorder > 0 && chance.one_in(reorder, MILLION);
         let at = if reordered {
-            // Most are overtaken by a few messages, some by all messages of a second.
+            // Usually overtaken by a few messages, sometimes by a full second's worth.
             let held = [5, 50, 1_000][chance.below(3) as usize];
             now + delay + chance.between(Duration::ZERO, Duration::from_millis(held))
         } else if delayed && chance.one_in(1, 2) {

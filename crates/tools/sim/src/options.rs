@@ -4,32 +4,32 @@ use consensus::Chance;
 use std::fmt;
 use std::str::FromStr;
 
-/// Which cluster to simulate, and how.
+/// Configuration of a simulation run.
 #[derive(Clone, Debug)]
 pub struct SimOptions {
     /// The protocol under test.
     pub protocol: SimTarget,
     /// The source of all random numbers.
     pub seed: u64,
-    /// How many members vote: at least one, and with the observers at most 64. A few seeds use one member whatever this says.
+    /// Number of voters: at least 1, and at most 64 including observers. A few seeds override this with a single member.
     pub members: usize,
-    /// How many more members only observe.
+    /// Number of additional non-voting members.
     pub observers: usize,
-    /// Simulated seconds with faults. The liveness check comes after that.
+    /// Duration of the chaos phase in simulated seconds. The liveness check follows.
     pub seconds: u64,
-    /// Mechanisms to switch off, to see the harm.
+    /// Mechanisms to disable, to demonstrate the failures that they prevent.
     pub off: Vec<SwitchableMechanism>,
     /// Whether to record the trace as text.
     pub trace: bool,
-    /// Film the run after so many events.
+    /// Number of events after which recording starts.
     pub film_after: Option<u64>,
-    /// Whether the log changes who is a member of the running cluster (Raft, Zab). If nothing is said, in some of the seeds.
+    /// Whether to change the membership through the log (Raft, Zab). If `None`, the seed decides.
     pub member_changes: Option<bool>,
-    /// Whether each member's protocol and state machine have a thread each. `None`: the seed decides.
+    /// Whether each member's protocol and state machine run on separate threads. If `None`, the seed decides.
     pub two_threads: Option<bool>,
-    /// When to give up, by the clock of this machine: a few seeds take minutes.
+    /// Real-time deadline at which to abort the run. A few seeds take minutes.
     pub give_up_at: Option<std::time::Instant>,
-    /// The known bug to put back.
+    /// The known bug to reintroduce.
     #[cfg(feature = "mutants")]
     pub mutant: Option<Mutant>,
 }
@@ -65,12 +65,11 @@ impl SimOptions {
     }
 }
 
-/// Whether a run is to be given up.
 pub(crate) fn is_late(give_up_at: Option<std::time::Instant>) -> bool {
     give_up_at.is_some_and(|at| std::time::Instant::now() >= at)
 }
 
-/// A known bug that an invariant must find.
+/// A deliberately injected bug that an invariant must catch.
 #[cfg(feature = "mutants")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mutant {
@@ -78,21 +77,21 @@ pub enum Mutant {
     Raft(raft::Mutant),
     /// A bug in Zab.
     Zab(zab::Mutant),
-    /// A bug in how a ZooKeeper server treats its clients.
+    /// A bug in a ZooKeeper server's client handling.
     ZooKeeper(zookeeper_member::Mutant),
     /// A forwarded proposal is sent twice.
     ForwardTwice,
-    /// A command that a leader issued because of a timer is forwarded to the next leader.
+    /// A leader's timer-driven command is forwarded to the next leader.
     ForwardDue,
-    /// What a state machine prepared under one leadership is proposed under a later one.
+    /// A command prepared in one leadership term is proposed in a later one.
     IgnoresLeadership,
     /// A bug in the housekeeping of an etcd member.
     Etcd(etcd_member::Mutant),
-    /// Values are read for answers that contain none.
+    /// Values are read for responses that contain none.
     ReadsUnneededValues,
     /// A new leader starts each lease with its full time to live.
     RestartsLeasesInFull,
-    /// A member that is created on a new disk gets the same birth as the old one.
+    /// A member created on a new disk reuses the old data directory id.
     ReusesBirth,
     /// The data file claims a higher applied index than its data has.
     AppliedAheadOfData,
@@ -100,7 +99,7 @@ pub enum Mutant {
     AcceptsCopyOfDownMember,
     /// Messages are delivered over a link that was already reported lost.
     DeliversOverLostLinks,
-    /// All files that were cut off the log are removed at once, before the next write.
+    /// All compacted log files are removed at once, before the next write.
     RemovesLogFilesAtOnce,
     /// ZooKeeper: the newest link wins, so that a copy replaces the link of the server itself.
     NewestLinkWins,
@@ -121,18 +120,18 @@ pub enum SimTarget {
     ZooKeeper,
 }
 
-/// A mechanism that can be switched off.
+/// A protocol mechanism that can be disabled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SwitchableMechanism {
-    /// Ask for votes without a new term first.
+    /// Run a pre-vote before incrementing the term.
     PreVote,
-    /// A leader that hears no quorum steps down.
+    /// A leader steps down when it loses contact with a quorum.
     CheckQuorum,
-    /// Members that hear from a leader refuse to vote for others.
+    /// Members in contact with a leader reject vote requests.
     Lease,
     /// Start an election at once when the connection to the leader is refused.
     EarlyElection,
-    /// In some seeds, answer reads from the leader's lease.
+    /// For some seeds, serve reads under the leader lease.
     LeaseReads,
     /// Zab: end the election as soon as no server can still offer a better vote.
     EarlyFinalize,
@@ -154,18 +153,18 @@ impl SwitchableMechanism {
     }
 }
 
-/// An unknown name.
+/// Error for an unrecognized protocol or mechanism name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnknownName {
     /// The name that was given.
     pub name: String,
-    /// The names that exist.
+    /// The valid names.
     pub known: Vec<&'static str>,
 }
 
 impl fmt::Display for UnknownName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "there is no `{}`; there are: {}", self.name, self.known.join(", "))
+        write!(f, "unknown name `{}`: expected one of {}", self.name, self.known.join(", "))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Draws the plan of a run from its seed: which faults, how often, and the members' settings.
+//! Derives the plan of a run from its seed: fault kinds, fault rate and member settings.
 
 use crate::fault::Fault;
 use crate::network::PathConditions;
@@ -10,65 +10,63 @@ use consensus::{Chance, Configuration, Instant};
 use std::time::Duration;
 use storage::LogOptions;
 
-/// The plan of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan<P: SystemUnderTest> {
     pub(crate) seed: u64,
     /// The number of members, observers included.
     pub(crate) members: usize,
-    /// How many of them, the last ones, are observers.
+    /// Number of observers. They have the highest indexes.
     pub(crate) observers: usize,
-    /// How many more may join later. If it is 0 the members do not change through the log.
+    /// Maximum number of members that may join later. 0 disables membership changes through the log.
     pub(crate) newcomers: usize,
-    /// When the faults end.
+    /// End of the chaos phase.
     pub(crate) chaos_until: Instant,
     /// The kinds of faults in this run. (Swarm testing: a random subset each time finds more bugs than all kinds at once.)
     pub(crate) enabled: Vec<Fault>,
-    /// The scale of the time between two faults, which is at most twice this.
+    /// Typical interval between faults. The maximum is twice this.
     pub(crate) fault_interval: Duration,
-    /// With these settings, a member that cannot reach all others may depose a leader, and users accept that. (This is false if a
-    /// mechanism was switched off: then the user wants to see the harm.)
+    /// Whether these settings are expected to let a partitioned member depose the leader. False if the user disabled a mechanism,
+    /// so that the resulting disruption is reported.
     pub(crate) isolated_members_disrupt: bool,
-    /// The network without faults.
+    /// Network conditions in the absence of faults.
     pub(crate) healthy_conditions: PathConditions,
-    /// The shortest and the longest time of a sync.
+    /// Minimum and maximum sync latency.
     pub(crate) sync_latency: (Duration, Duration),
-    /// The longest time in which old entries are read from the log.
+    /// Maximum latency of reading old log entries.
     pub(crate) read_latency_max: Duration,
     pub(crate) config: P::Config,
     pub(crate) replica: replica::Options,
     pub(crate) log: LogOptions,
     pub(crate) snapshots_kept: usize,
     pub(crate) workload: WorkloadOptions,
-    /// How many parts in a thousand clocks may drift without a fault.
+    /// Maximum drift of healthy clocks, in parts per thousand.
     pub(crate) drift: u64,
-    /// The known bug to put back.
+    /// The known bug to reintroduce.
     #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<crate::options::Mutant>,
 }
 
-/// What the register clients do.
+/// Workload of the register clients.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WorkloadOptions {
     pub(crate) clients: usize,
-    /// The most operations that one client sends at once.
+    /// Maximum number of operations that a client sends at once.
     pub(crate) burst: u64,
-    /// The longest time between an answer and the next call.
+    /// Maximum time between a response and the next call.
     pub(crate) think_time: Duration,
     pub(crate) keys: u64,
     /// Whether clients use compare-and-swap.
     pub(crate) swaps: bool,
     /// Percentage of reads.
     pub(crate) reads: u64,
-    /// Percentage of the reads that are local: they return what one member holds.
+    /// Percentage of reads served from a member's local state.
     pub(crate) local_reads: u64,
-    /// The limit of the padding in a write, in bytes.
+    /// Maximum padding of a write, in bytes.
     pub(crate) padding: u64,
-    /// A client gives up after this time.
     pub(crate) request_timeout: Duration,
 }
 
-/// Faults that a plan never switches on: they follow from others, come after the chaos, or are drawn separately.
+/// Faults excluded from swarm selection: they result from other faults, follow the chaos phase, or are selected separately.
 const NEVER_SWITCHED_ON: &[Fault] =
     &[Fault::LostWrites, Fault::LostRename, Fault::ClusterRecreated, Fault::Copy, Fault::StalledThread];
 
@@ -116,11 +114,11 @@ impl<P: SystemUnderTest> Plan<P> {
                 reads: [10, 50, 80][chance.below(3) as usize],
                 local_reads: if P::SESSIONS { 50 } else { 0 },
                 padding,
-                // Long enough for an answer: a follower asks the leader, and the leader asks a quorum.
+                // Allow for the round trips from follower to leader and from leader to quorum.
                 request_timeout: Duration::from_millis(500 + chance.below(9_500)) + healthy_conditions.delay.1 * 10,
             },
             drift: P::drift(&config),
-            // A member that reads its log slowly learns late who the members are.
+            // Slow log reads delay a member's view of the membership.
             read_latency_max: Duration::from_millis(if P::newcomers(options) > 0 && chance.one_in(1, 4) { 50 } else { 2 }),
             config,
             #[cfg(feature = "mutants")]
@@ -128,7 +126,7 @@ impl<P: SystemUnderTest> Plan<P> {
         }
     }
 
-    /// Whether each new disk gets a birth of its own: always, except with a known bug.
+    /// True except for the `ReusesDirId` mutant.
     pub(crate) fn new_disk_gets_new_birth(&self) -> bool {
         #[cfg(feature = "mutants")]
         if self.mutant == Some(crate::options::Mutant::ReusesBirth) {
@@ -137,7 +135,7 @@ impl<P: SystemUnderTest> Plan<P> {
         true
     }
 
-    /// How many members there may ever be.
+    /// Maximum number of members over the whole run.
     pub(crate) fn members_max(&self) -> usize {
         self.members + self.newcomers
     }
@@ -146,14 +144,14 @@ impl<P: SystemUnderTest> Plan<P> {
         self.enabled.contains(&fault)
     }
 
-    /// The first configuration: all voters and observers.
+    /// The initial configuration, with all voters and observers.
     pub(crate) fn configuration(&self) -> Configuration {
         let voters = self.members - self.observers;
         Configuration { learners: (voters..self.members).map(id).collect(), ..Configuration::of((0..voters).map(id)) }
     }
 }
 
-/// Draws the kinds of faults, each with a chance of one half. At least six, or the run would test too little.
+/// Enables each kind of fault with probability 1/2. Requires at least six, so that the run has enough coverage.
 fn swarm<P: SystemUnderTest>(config: &P::Config, chance: &mut Chance) -> Vec<Fault> {
     let usable = |fault: &&Fault| !NEVER_SWITCHED_ON.contains(fault) && P::supports_fault(config, **fault);
     loop {
@@ -167,9 +165,10 @@ fn swarm<P: SystemUnderTest>(config: &P::Config, chance: &mut Chance) -> Vec<Fau
 fn replica_options(options: &SimOptions, chance: &mut Chance) -> replica::Options {
     replica::Options {
         batch_delay_max: Duration::from_millis(match options.protocol {
-            // As in an etcd member.
+            // Matches the etcd server's setting.
             SimTarget::Etcd => 3,
-            // So long that faults often find proposals waiting. It is not drawn: that would change what every other seed means.
+            // Long enough that faults often hit while proposals are queued. Not taken from the RNG, which would change the runs
+            // of all other seeds.
             SimTarget::Raft if options.seed % 4 == 3 => 30,
             _ => 0,
         }),
@@ -189,7 +188,7 @@ fn replica_options(options: &SimOptions, chance: &mut Chance) -> replica::Option
     }
 }
 
-/// Draws the network without faults: members in one room, in one town, in one country, or as far apart as their settings allow.
+/// Picks the fault-free latency: local, metropolitan, national, or the maximum that the settings allow.
 fn draw_healthy_conditions(message_delay_max: Duration, chance: &mut Chance) -> PathConditions {
     let near =
         [(50, 150), (100, 1_000), (1_000, 20_000)].map(|(low, high)| (Duration::from_micros(low), Duration::from_micros(high)));

@@ -1,6 +1,7 @@
-//! Records the last steps of a run, to show how it ended. `quorate sim --film` shows them in a browser.
+//! Records the last steps of a run, which `quorate sim --film` shows in a browser.
 //!
-//! The same seed gives the same run. So a run is filmed the second time, when it is known where it ends: the first time it costs nothing.
+//! Runs are deterministic, so the recording is made in a second run, once the end is known. The first run has no recording
+//! overhead.
 
 use crate::invariant::Violation;
 use crate::options::SimOptions;
@@ -13,34 +14,34 @@ use script::{MemberState, Protocol, RecordedEvent, RecordedStep, SentMessage, Sh
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// So many events before the end are looked at.
+/// Number of final events to observe.
 const EVENTS: u64 = 30_000;
-/// So many scenes are kept of them.
+/// Maximum number of recorded steps.
 const SCENES: usize = 400;
-/// So many entries of a log are shown, and so many messages under way.
+/// Maximum number of entries shown per log, and of in-flight messages shown.
 const SHOWN: usize = 12;
 
-/// Runs a seed, and once more to see its end. The last scene names the violation, if there was one.
+/// Runs a seed, then reruns it to record its final steps. The last step names the violation, if any.
 pub fn film(options: &SimOptions) -> (Outcome, Vec<RecordedStep>) {
     let outcome = run(options);
     let film_after = Some(outcome.events.saturating_sub(EVENTS));
     let again = run(&SimOptions { film_after, trace: false, ..options.clone() });
-    assert_eq!(again.hash, outcome.hash, "the same seed gives the same run");
+    assert_eq!(again.hash, outcome.hash, "rerun of the same seed diverged");
     (outcome, again.scenes)
 }
 
 /// The steps recorded so far.
 pub(crate) struct Recording {
-    /// After so many events it begins.
+    /// Number of events after which recording starts.
     after: u64,
     scenes: VecDeque<RecordedStep>,
     /// The message that has just arrived.
     arrived: Option<SentMessage>,
-    /// The members as they were last shown.
+    /// Member states in the last recorded step.
     shown: Vec<VisibleState>,
 }
 
-/// The visible state of a member: role and term, log and promise, and how much of it is synced, committed and applied.
+/// The visible state of a member: role, term, last position, `[synced, commit, applied, vote]`, alive and paused.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct VisibleState(Role, u64, consensus::Position, [u64; 4], bool, bool);
 
@@ -51,7 +52,7 @@ impl Recording {
 }
 
 impl<P: SystemUnderTest> World<P> {
-    /// So many events were handled: the film may begin.
+    /// Records a step if the event count has reached the start of the recording.
     pub(crate) fn film_event(&mut self, events: u64) {
         if self.film.as_ref().is_some_and(|film| events >= film.after) {
             self.trace.write_text();
@@ -59,7 +60,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// A message arrives, as the trace has just said.
+    /// Records the arrival of the message that was just traced.
     pub(crate) fn film_arrival(&mut self, from: u64, to: u64, message: &Message<P>) {
         if !self.trace.is_text() {
             return;
@@ -71,18 +72,18 @@ impl<P: SystemUnderTest> World<P> {
         film.arrived = Some(sent::<P>(from, to, message, Some(true)));
     }
 
-    /// The run has ended.
+    /// Records the final step and returns the recording.
     pub(crate) fn end_film(&mut self, violation: Option<&Violation>) -> Vec<RecordedStep> {
         if self.film.is_some() {
             self.trace.write_text();
             self.cut_film(Some(
-                violation.map_or("nothing was violated".into(), |violation| format!("{} is violated", violation.invariant)),
+                violation.map_or("no violations".into(), |violation| format!("{} is violated", violation.invariant)),
             ));
         }
         self.film.take().map_or(Vec::new(), |film| film.scenes.into())
     }
 
-    /// Keeps how things stand, if anything has changed that can be seen.
+    /// Captures the cluster state if anything visible has changed.
     fn cut_film(&mut self, last: Option<String>) {
         let mut lines = self.trace.take_lines();
         let Some(mut film) = self.film.take() else { return };
@@ -90,7 +91,7 @@ impl<P: SystemUnderTest> World<P> {
         let looks = self.looks();
         let happened = lines.iter().any(|line| !matches!(line, TraceLine::Plain(_) | TraceLine::Traffic(_)));
         if happened || looks != film.shown || last.is_some() {
-            // What clients do, and what is sent, is seen by what follows from it.
+            // Client traffic and sent messages are shown only through their effects.
             lines.retain(|line| !matches!(line, TraceLine::Traffic(_)));
             lines.extend(last.map(TraceLine::Plain));
             film.shown = looks;

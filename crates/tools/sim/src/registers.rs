@@ -1,4 +1,4 @@
-//! A map of registers as a small state machine, and the traits by which the simulator uses any state machine as registers.
+//! A minimal register map state machine, and the traits that let the simulator use any state machine as a set of registers.
 
 use crate::member_change::MemberChange;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -7,18 +7,16 @@ use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-/// A client's write. Each has a number of its own.
+/// A client write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Command {
-    /// The operation's number, from 1.
+    /// Unique operation number, starting at 1.
     pub(crate) op: u64,
-    /// Which register.
     pub(crate) key: u16,
-    /// What to do with the register.
     pub(crate) change: Change,
     /// Bytes of padding, to fill messages and log segments.
     pub(crate) padding: u16,
-    /// Its position in the log, once a leader has prepared it.
+    /// Log position, set when the leader prepares the command.
     pub(crate) at: Position,
 }
 
@@ -34,13 +32,13 @@ pub(crate) enum Change {
         /// The new value.
         new: u64,
     },
-    /// Change the cluster's members, and no register.
+    /// Change the Raft membership. No register is affected.
     Members(MemberChange),
-    /// Change the list of ZooKeeper's servers, and no register.
+    /// Change the ZooKeeper membership. No register is affected.
     Servers(ServerList),
 }
 
-/// A list of ZooKeeper's servers: bit n stands for the server with the id n + 1. A server in neither field is on no list.
+/// A ZooKeeper membership as bitmaps, where bit n is server n + 1. Servers in neither bitmap are non-members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ServerList {
     pub(crate) voters: u64,
@@ -48,14 +46,13 @@ pub(crate) struct ServerList {
 }
 
 impl ServerList {
-    /// As the protocol knows it.
     pub(crate) fn configuration(self) -> Configuration {
         let of = |bits: u64| (0..u64::BITS).filter(move |bit| bits >> bit & 1 == 1).map(|bit| NodeId(u64::from(bit) + 1));
         Configuration { learners: of(self.observers).collect(), ..Configuration::of(of(self.voters)) }
     }
 }
 
-/// The answer to a write or a read.
+/// The response to a write or a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Response {
     /// The value of the register (before a write); 0 if it was never written.
@@ -69,39 +66,36 @@ pub(crate) struct RegisterMap<F> {
     applied: Position,
     /// A hash of all applied commands, in order.
     digest: u64,
-    /// The cluster's members, if the log changes them. A snapshot's configuration holds them, so its data does not.
+    /// The membership, if it changes through the log. Stored in a snapshot's configuration, not its data.
     members: Option<Configuration>,
-    /// The member that has this machine, and the checker.
+    /// The owning member and the checker.
     listener: Option<(usize, Rc<dyn ApplyListener>)>,
     format: PhantomData<F>,
 }
 
 /// A state machine that clients can use as registers.
 pub(crate) trait RegisterMachine: StateMachine + 'static {
-    /// Whether it supports compare-and-swap.
     const SUPPORTS_SWAP: bool;
 
     /// Reports everything that is applied to `listener` from now on.
     fn set_listener(&mut self, member: usize, listener: Rc<dyn ApplyListener>);
-    /// These were the cluster's members when the machine stood where it stands now.
+    /// Sets the membership as of the current applied position.
     fn set_members(&mut self, _members: &Configuration) {}
-    /// A digest of the state: equal on members that have applied the same entries. `None` while the state is not that of a single
-    /// moment: see [`StateMachine::begin_snapshot`].
+    /// A digest that is equal on all members that have applied the same entries. `None` while the state is fuzzy: see
+    /// [`StateMachine::begin_snapshot`].
     fn digest(&self) -> Option<u64>;
-    /// The machine was restored from a peer's snapshot, and all entries that came with it are applied. From now on its state is
-    /// that of a single moment.
+    /// Marks the state as consistent, after restoring a peer's snapshot and applying the entries sent with it.
     fn settle(&mut self) {}
     /// Converts a client's write to a request of this machine.
     fn request(member: usize, command: Command) -> Self::Request;
     /// Converts a client's read to a query of this machine.
     fn query(member: usize, key: u16) -> Self::Query;
-    /// Reads the register's value from a response. An error if the response has none.
+    /// Extracts the register state from a response, or fails if it has none.
     fn register_answer(response: &Self::Response) -> Result<RegisterAnswer, String>;
 }
 
-/// A machine in memory that is saved in snapshots.
+/// An in-memory state machine that is persisted through snapshots.
 pub(crate) trait InMemoryMachine: RegisterMachine + Restore {
-    /// A machine that has applied nothing.
     fn empty() -> Self;
 }
 
@@ -111,12 +105,12 @@ impl<F: SnapshotFormat> InMemoryMachine for RegisterMap<F> {
     }
 }
 
-/// What a response says about a register.
+/// The register state reported in a response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct RegisterAnswer {
-    /// Its value (before a write).
+    /// The value read or, for a write, the previous value.
     pub(crate) held: Option<u64>,
-    /// How often it was written.
+    /// Number of writes to the register.
     pub(crate) version: Option<u64>,
 }
 
@@ -171,13 +165,11 @@ pub(crate) struct SnapshotWriteCursor {
 
 /// The format of the map's snapshots.
 pub(crate) trait SnapshotFormat: 'static {
-    /// Writes what comes before the registers.
     fn write_header(cursor: &SnapshotWriteCursor, chunk: &mut BytesMut);
-    /// Writes a register.
     fn write_register(cursor: &SnapshotWriteCursor, key: u16, value: u64, chunk: &mut BytesMut);
-    /// The most bytes that a register takes.
+    /// Maximum encoded size of a register.
     const REGISTER_BYTES_MAX: usize;
-    /// Writes what comes after the registers.
+    /// Writes the trailer.
     fn write_end(chunk: &mut BytesMut);
     /// Decodes a whole snapshot.
     fn decode(whole: Bytes) -> Result<SnapshotContent, RestoreError>;
@@ -198,7 +190,7 @@ pub(crate) struct SnapshotContent {
 #[derive(Debug)]
 pub(crate) struct PlainFormat;
 
-/// Bytes of the plain format's header.
+/// Size of the plain format's header.
 const HEADER_BYTES: usize = 24;
 
 impl SnapshotFormat for PlainFormat {
@@ -220,10 +212,10 @@ impl SnapshotFormat for PlainFormat {
     fn decode(whole: Bytes) -> Result<SnapshotContent, RestoreError> {
         let length = whole.len();
         if length < HEADER_BYTES {
-            return Err(restore_error(length, "a head of 24 bytes"));
+            return Err(restore_error(length, "a 24-byte header"));
         }
         if !(length - HEADER_BYTES).is_multiple_of(PlainFormat::REGISTER_BYTES_MAX) {
-            return Err(restore_error(length, "whole registers of 10 bytes"));
+            return Err(restore_error(length, "complete 10-byte registers"));
         }
         let mut rest = whole;
         let applied = Position::new(rest.get_u64(), rest.get_u64());
@@ -243,7 +235,6 @@ pub(crate) fn restore_error(offset: usize, expected: &str) -> RestoreError {
 }
 
 impl<F: SnapshotFormat> RegisterMap<F> {
-    /// A map to which nothing was applied.
     pub(crate) fn new() -> RegisterMap<F> {
         let registers = Rc::new(SmallMap::new());
         RegisterMap { registers, applied: Position::ZERO, digest: 0, members: None, listener: None, format: PhantomData }
@@ -256,7 +247,7 @@ impl<F: SnapshotFormat> RegisterMap<F> {
     }
 }
 
-/// The new value of a register that holds `held`. The linearizability check uses this, too.
+/// Applies `change` to a register value. Also used by the linearizability check.
 pub(crate) fn change(held: u64, change: Change) -> u64 {
     match change {
         Change::Put(new) => new,
@@ -370,7 +361,7 @@ impl<F: SnapshotFormat> Restore for RegisterMap<F> {
     }
 }
 
-/// Adds `value` to `hash` with a multiplication and a rotation: fast, and good enough to tell runs apart.
+/// Mixes `value` into `hash` with a multiply and a rotate: fast, and strong enough to distinguish runs.
 pub(crate) fn mix(hash: u64, value: u64) -> u64 {
     (hash ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29) ^ value
 }

@@ -14,31 +14,31 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// The violation, if there was one.
+    /// The first violation, if any.
     pub violation: Option<Violation>,
     /// A hash of all events. The same seed always gives the same hash.
     pub hash: u64,
-    /// Protocol steps of all members together.
+    /// Total protocol steps across all members.
     pub steps: u64,
     /// The counts of faults.
     pub faults: FaultCounts,
-    /// How often a leader was elected.
+    /// Number of leaders elected.
     pub leader_changes: u64,
-    /// How many operations were checked for linearizability.
+    /// Number of operations checked for linearizability.
     pub operations: u64,
-    /// How often each other check was made.
+    /// Number of times each additional check ran.
     pub checks: SmallMap<&'static str, u64>,
     /// The trace as text, if it was requested.
     pub trace: String,
-    /// How many events there were.
+    /// Number of events handled.
     pub(crate) events: u64,
-    /// The run's end, if it was filmed.
+    /// The final steps, if the run was recorded.
     pub(crate) scenes: Vec<RecordedStep>,
 }
 
-/// Runs one seed: first the chaos, then the liveness check, then the check of the clients' answers.
+/// Runs one seed: the chaos phase, the liveness check, and then the linearizability check.
 pub fn run(options: &SimOptions) -> Outcome {
     let options = &SimOptions { members: options.draw_members(), ..options.clone() };
     match options.protocol {
@@ -64,7 +64,7 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
         // A failed assertion in a member is a violation, too.
         let what =
             panic.downcast_ref::<String>().cloned().or_else(|| panic.downcast_ref::<&str>().map(|what| (*what).to_owned()));
-        world.violate(Invariant::NoCrash, format!("a member crashed: {}", what.unwrap_or_default()));
+        world.violate(Invariant::NoCrash, format!("a member panicked: {}", what.unwrap_or_default()));
     }
     let violation = world.violation();
     let scenes = world.end_film(violation.as_ref());

@@ -15,23 +15,23 @@ use std::time::Duration;
 /// The results of many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
-    /// How many seeds were run.
+    /// Number of seeds run.
     pub seeds: u64,
     /// Protocol steps.
     pub steps: u64,
-    /// The time that all threads together spent on the runs.
+    /// Total CPU time across all threads.
     pub busy: Duration,
     /// The counts of faults.
     pub faults: FaultCounts,
-    /// For each kind in [`Fault::ALL`], how many seeds had it at least once.
+    /// Number of seeds that had each kind of fault, in the order of [`Fault::ALL`].
     pub seeds_with: Vec<u64>,
     /// The number of faults of each seed, sorted.
     pub faults_per_seed: Vec<u64>,
-    /// How often a leader was elected.
+    /// Number of leaders elected.
     pub leader_changes: u64,
-    /// How many operations were checked for linearizability.
+    /// Number of operations checked for linearizability.
     pub operations: u64,
-    /// How often each other check was made.
+    /// Number of times each additional check ran.
     pub checks: SmallMap<&'static str, u64>,
     /// The violations, ordered by seed.
     pub violations: Vec<Violation>,
@@ -56,7 +56,7 @@ impl Summary {
         self.violations.extend(outcome.violation.clone());
     }
 
-    /// Protocol steps per second and core.
+    /// Protocol steps per second per core.
     pub fn steps_per_second(&self) -> u64 {
         (self.steps as f64 / self.busy.as_secs_f64().max(1e-9)) as u64
     }
@@ -67,28 +67,27 @@ impl Summary {
     }
 }
 
-/// The closing line.
+/// Formats the summary line.
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Summary { seeds, steps, faults, leader_changes, operations, violations, .. } = self;
         write!(
             f,
             "{seeds} seeds, {steps} steps, {} steps/s per core, {} violations, {leader_changes} leader changes, \
-             {operations} operations checked, faults (median of a seed {}): {faults}",
+             {operations} operations checked, faults (median per seed {}): {faults}",
             self.steps_per_second(),
             violations.len(),
             self.median_faults(),
         )?;
         if !self.checks.is_empty() {
             let checks: Vec<String> = self.checks.iter().map(|(what, count)| format!("{what} {count}")).collect();
-            write!(f, "; looked at: {}", checks.join(", "))?;
+            write!(f, "; checks: {}", checks.join(", "))?;
         }
         Ok(())
     }
 }
 
-/// Measures the processor time of this thread, so that other programs do not count. Where the system does not report that, it
-/// measures the elapsed time.
+/// Measures this thread's CPU time, which excludes other processes. Falls back to wall-clock time where it is unavailable.
 struct CpuStopwatch {
     started: std::time::Instant,
     busy: Option<Duration>,
@@ -107,7 +106,7 @@ impl CpuStopwatch {
     }
 }
 
-/// The processor time of this thread, from Linux's scheduler.
+/// This thread's CPU time according to the Linux scheduler.
 fn busy() -> Option<Duration> {
     let schedstat = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     Some(Duration::from_nanos(schedstat.split(' ').next()?.parse().ok()?))
@@ -135,11 +134,11 @@ pub fn search(
                         return;
                     }
                     let begun = CpuStopwatch::start();
-                    // A search that ends no seed would say nothing.
+                    // Never abort the first seed, so that the search has at least one result.
                     let give_up_at = options.give_up_at.filter(|_| seed != first);
                     let outcome = run(&SimOptions { seed, give_up_at, ..options.clone() });
                     if is_late(give_up_at) && outcome.violation.is_none() {
-                        // It may not have come to its end.
+                        // The run may have been aborted, so discard it.
                         return;
                     }
                     if sender.send((outcome, begun.elapsed())).is_err() {

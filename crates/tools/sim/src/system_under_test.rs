@@ -1,7 +1,6 @@
-//! What the simulator needs to know about a protocol to test it.
+//! The interface between the simulator and a protocol, implemented in [`crate::on_raft`] and [`crate::on_zab`].
 //!
-//! All else is shared by the protocols and is in the other modules: time, disks, processes, clients, most faults and most
-//! invariants. The two implementations are [`crate::on_raft`] and [`crate::on_zab`].
+//! The other modules are protocol-independent: time, disks, processes, clients, and most faults and invariants.
 
 use crate::checked_core::CheckedCore;
 use crate::checker::Checker;
@@ -26,21 +25,21 @@ use std::time::Duration;
 pub(crate) trait SystemUnderTest: Sized + 'static {
     /// The protocol core.
     type Core: Consensus<Message: Clone + fmt::Debug>;
-    /// The same protocol in scripts, which name its messages.
+    /// The protocol's script adapter, which provides message names.
     type Script: script::Protocol<Message = <Self::Core as Consensus>::Message, Decision = <Self::Core as Consensus>::Decision>;
     /// The state machine.
     type Machine: RegisterMachine;
     /// Encodes the commands.
     type Codec: replica::Codec<Machine = Machine<Self>>;
-    /// The stack's own clients, in addition to the register clients.
+    /// Stack-specific clients, in addition to the register clients.
     type Clients: Default;
     /// The members' settings.
     type Config: Clone + fmt::Debug;
-    /// What the checker needs from an input after the step has consumed it.
+    /// The parts of an input that the checker needs after the step has consumed it.
     type InputSummary;
-    /// What the checker records about the cluster for this protocol only.
+    /// Protocol-specific checker state for the cluster.
     type ProtocolRecord;
-    /// What the checker records about a member for this protocol only.
+    /// Protocol-specific checker state for a member.
     type ProtocolMemberRecord;
     /// The links between the members.
     type Links;
@@ -49,54 +48,54 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// A member's log and snapshots.
     type Store: Store;
 
-    /// The protocol's word for an epoch.
+    /// The protocol's name for an epoch.
     const EPOCH: &str;
-    /// Clients are bound to one server at a time (ZooKeeper). A server serves only in the broadcast phase, rejects clients that
-    /// have seen more than it has applied, and answers reads locally.
+    /// Whether clients are bound to one server at a time (ZooKeeper). Such a server serves only in the broadcast phase, rejects
+    /// clients that have seen more than it has applied, and serves reads locally.
     const SESSIONS: bool;
-    /// A step with more outputs than this has an unbounded queue.
+    /// Maximum outputs per step. More indicate an unbounded queue.
     const OUTPUTS_MAX: usize;
     /// A snapshot holds only committed entries.
     const SNAPSHOTS_ARE_COMMITTED: bool;
-    /// The state machine lives in a data file, which is read all the time.
+    /// Whether the state machine is backed by a data file that is read continuously.
     const HAS_DATA_FILE: bool = false;
 
-    /// A message in plain words.
+    /// Formats a message for the trace.
     fn describe_message(message: &Message<Self>) -> String;
-    /// Which messages are under way: sender, receiver, message. The next to arrive comes first.
+    /// Returns (sender, receiver, message) in order of arrival.
     fn messages_under_way(world: &World<Self>) -> Vec<(usize, usize, &Message<Self>)>;
 
     // ---- plan ----
 
-    /// Draws the members' settings.
+    /// Generates random member settings.
     fn draw_config(options: &SimOptions, chance: &mut Chance) -> Self::Config;
-    /// Draws the settings that depend on the rest of the plan.
+    /// Generates the settings that depend on the rest of the plan.
     fn adjust_config(config: &mut Self::Config, chance: &mut Chance);
     /// Sets the replica's options that are not random.
     fn adjust_replica_options(_options: &mut replica::Options) {}
     /// Whether a kind of fault makes sense with these settings.
     fn supports_fault(config: &Self::Config, fault: Fault) -> bool;
-    /// How long a member with a wiped disk must stay away before it returns and abstains at first. `None` if it may not return.
+    /// Minimum downtime before a wiped member rejoins, initially abstaining. `None` if it must not rejoin.
     fn wiped_member_returns_after(_config: &Self::Config) -> Option<Duration> {
         None
     }
-    /// How many parts in a thousand clocks may drift without a fault.
+    /// Maximum drift of healthy clocks, in parts per thousand.
     fn drift(config: &Self::Config) -> u64;
     /// Describes the settings for the trace.
     fn describe_config(config: &Self::Config) -> String;
-    /// The longest normal delay of a message that these settings allow.
+    /// Maximum normal message latency that these settings tolerate.
     fn message_delay_max(_config: &Self::Config) -> Duration {
         Duration::from_millis(20)
     }
-    /// Whether a member that cannot reach all others leaves the leader alone.
+    /// Whether a partitioned member is prevented from disrupting the leader.
     fn tolerates_isolated_members(_config: &Self::Config) -> bool {
         true
     }
-    /// Whether a member that was away is sent old entries faster than others write new ones.
+    /// Whether a lagging member catches up faster than clients write.
     fn outruns_writers(_config: &Self::Config) -> bool {
         true
     }
-    /// How long a cluster may take to notice that its leader is gone.
+    /// Maximum time for the cluster to detect the loss of its leader.
     fn election_timeout(config: &Self::Config) -> Duration;
 
     // ---- processes ----
@@ -105,7 +104,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn codec() -> Self::Codec;
     /// Opens a member's disk. `None` if the process has failed.
     fn open(world: &mut World<Self>, member: usize) -> Option<(Self::Store, RecoveredState)>;
-    /// Restores the state machine from what was saved. `None` if the process has failed.
+    /// Restores the state machine from storage. `None` if the process has failed.
     fn restore(world: &mut World<Self>, member: usize, store: &mut Self::Store) -> Option<Machine<Self>>;
     /// Creates the protocol core of a starting process.
     fn new_core(
@@ -118,9 +117,9 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     ) -> Self::Core;
     /// Describes the recovered state for the trace.
     fn describe_start(found: &RecoveredState) -> String;
-    /// Whether this member abstains until a leader has told it what is committed.
+    /// Whether the member is abstaining until it learns the commit index from a leader.
     fn abstains(core: &Self::Core) -> bool;
-    /// Installs a snapshot that arrived. `None` if the process has failed.
+    /// Installs a received snapshot. `None` if the process has failed.
     fn install(
         world: &mut World<Self>,
         member: usize,
@@ -132,23 +131,22 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     /// Creates the links. None is connected yet.
     fn new_links(plan: &Plan<Self>) -> Self::Links;
-    /// A process has started.
+    /// Initializes the links of a newly started process.
     fn begin_links(world: &mut World<Self>, member: usize);
-    /// A process has ended: the kernel closes its connections.
+    /// Closes the connections of an exited process, as the kernel would.
     fn close_links(world: &mut World<Self>, member: usize);
-    /// The path from one member to another was cut.
+    /// Called when the path from `from` to `to` is blocked.
     fn on_cut(world: &mut World<Self>, from: usize, to: usize);
     /// Resets the connections between two members.
     fn reset(world: &mut World<Self>, one: usize, other: usize);
-    /// Sends a message.
     fn send(world: &mut World<Self>, from: usize, to: usize, message: Message<Self>);
-    /// Sends the newest snapshot, or the one that the message names.
+    /// Sends the newest snapshot, or the one identified by `message`.
     fn send_snapshot(world: &mut World<Self>, from: usize, to: usize, message: Message<Self>);
-    /// A process opens a link.
+    /// Opens a link.
     fn connect(world: &mut World<Self>, from: usize, to: usize, link: consensus::LinkKind);
-    /// A process closes a link.
+    /// Closes a link.
     fn disconnect(world: &mut World<Self>, from: usize, to: usize, link: consensus::LinkKind);
-    /// Removes a snapshot that arrived: the replica does not want it.
+    /// Discards a received snapshot that the replica did not accept.
     fn discard_arrived(world: &mut World<Self>, member: usize);
     /// Handles an event on a link.
     fn on_link_event(world: &mut World<Self>, link_event: Self::LinkEvent);
@@ -157,9 +155,9 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     /// The link over which a copy could be accepted in place of a member.
     const LINK: LinkKind;
-    /// Whether a member accepts a caller from elsewhere as the member `of`.
+    /// Whether `member` accepts a connection from another address as the peer `original`.
     fn accepts_copy(world: &World<Self>, at: usize, of: usize, caller: u64) -> bool;
-    /// A member has accepted the copy: it drops its link to the original, if there is one.
+    /// Drops any link to the original after `member` has accepted the copy.
     fn drop_link_for_copy(world: &mut World<Self>, at: usize, of: usize);
     /// Whether a member receives this message from a copy even without a link to it.
     fn hears_without_link(
@@ -174,11 +172,12 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     // ---- membership ----
 
-    /// How many members may join a running cluster in this seed. If it is 0 the members do not change through the log.
+    /// Maximum number of members that may join in this run. 0 disables membership changes through the log.
     fn newcomers(_options: &SimOptions) -> usize {
         0
     }
-    /// Whether the cluster can do without one more member's data. All damaged members together stay a minority of the voters.
+    /// Whether the cluster can tolerate losing one more member's data. Members with data loss must remain a minority of the
+    /// voters.
     fn can_lose(world: &World<Self>, _member: usize) -> bool {
         world.damaged_members.len() < (world.members.len() - world.plan.observers - 1) / 2
     }
@@ -187,26 +186,26 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn final_configuration(world: &World<Self>) -> Configuration {
         world.plan.configuration()
     }
-    /// Every configuration of which some member may still need a quorum.
+    /// All configurations in which some member may still need a quorum.
     fn counted_configurations(world: &World<Self>) -> Vec<Configuration> {
         vec![Self::final_configuration(world)]
     }
-    /// An operator changes the server list.
+    /// Starts a random membership change.
     fn change_lists(_world: &mut World<Self>) {}
-    /// Whether a change is not done yet. Then all members are needed.
+    /// Whether a membership change is in progress, in which case all members are needed.
     fn is_changing(_world: &World<Self>) -> bool {
         false
     }
-    /// Completes a change at once.
+    /// Completes any membership change immediately.
     fn finish_lists(_world: &mut World<Self>) {}
 
-    // ---- the stack's own clients ----
+    // ---- stack-specific clients ----
 
     /// Starts the clients.
     fn start_clients(_world: &mut World<Self>) {}
-    /// A replica is about to handle an event.
+    /// Called before a replica handles an event.
     fn before_event(_world: &mut World<Self>, _member: usize, _event: &crate::driver::ReplicaEvent<Self>) {}
-    /// Gives a member's protocol an input, as its server does.
+    /// Passes an input to the protocol the way the real server does.
     fn pass_to_protocol(
         protocol: &mut ProtocolRunner<CheckedCore<Self>>,
         now: Instant,
@@ -215,23 +214,23 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     ) {
         protocol.handle(now, input, effects);
     }
-    /// A member has answered a client. Tokens from [`FIRST_CLIENT_TOKEN`] on belong to these clients.
+    /// Delivers a response to a stack-specific client. Their tokens start at [`FIRST_CLIENT_TOKEN`].
     fn answer_client(_world: &mut World<Self>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Self>>) {}
-    /// A state machine has reported events, for example for watches.
+    /// Called when a state machine emits events, such as those for watches.
     fn on_machine_events(_world: &mut World<Self>, _member: usize, _position: Position, _events: &[MachineEventOf<Self>]) {}
-    /// A member serves clients from now on, or not any more.
+    /// Called when a member starts or stops serving clients.
     fn on_serving(_world: &mut World<Self>, _member: usize, _serving: bool) {}
-    /// A member has received a note about a session.
+    /// Called when a member receives a session notification.
     fn on_session_note(_world: &mut World<Self>, _member: usize, _note: SessionNote) {}
 
-    /// The protocol has done something, and its effects are not carried out yet.
+    /// Called after the protocol has run, before its effects are executed.
     fn after_protocol(_world: &mut World<Self>, _member: usize) {}
-    /// Called after a replica has handled an event: whether its state machine is intact. False if the process has ended because
-    /// its data could not be read.
+    /// Checks the state machine after a replica has handled an event. Returns false if the process exited because of a read
+    /// error.
     fn is_intact(_world: &mut World<Self>, _member: usize) -> bool {
         true
     }
-    /// A replica has handled an event, and its effects are carried out.
+    /// Called after a replica has handled an event and its effects were executed.
     fn after_event(_world: &mut World<Self>, _member: usize) {}
     /// Checks that a healed core serves these clients. The register clients have stopped by then.
     fn check_clients_in_calm(_world: &mut World<Self>, _core: &[usize]) {}
@@ -240,27 +239,27 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         Vec::new()
     }
 
-    /// Called when the chaos ends. In some seeds another scenario replaces the rest of the run: then it returns true.
+    /// Called at the end of the chaos phase. Returns true if another scenario replaced the rest of the run.
     fn interrupts_run(_world: &mut World<Self>, _options: &SimOptions) -> bool {
         false
     }
-    /// Called after a run without violations: may try more with the members.
+    /// Called after a run without violations, to run additional scenarios.
     fn after_run(_world: &mut World<Self>, _options: &SimOptions) {}
 
-    /// How often each check was made.
+    /// Number of times each check ran.
     fn check_counts(_world: &World<Self>) -> SmallMap<&'static str, u64> {
         SmallMap::new()
     }
 
-    // ---- records of the checker ----
+    // ---- checker state ----
 
-    /// The empty record of a cluster.
+    /// Creates the initial cluster-wide checker state.
     fn protocol_record(plan: &Plan<Self>) -> Self::ProtocolRecord;
-    /// The empty record of a member, in a cluster with so many members.
+    /// Creates the initial checker state for one of `members` members.
     fn protocol_member_record(members: usize) -> Self::ProtocolMemberRecord;
-    /// Extracts what the checker needs from an input.
+    /// Summarizes an input for the checker.
     fn input_record(input: &Input<Message<Self>>) -> Self::InputSummary;
-    /// A member has taken a step, at `now` by its own clock.
+    /// Called after each protocol step. `now` is the member's local time.
     fn after_step(
         checker: &mut Checker<Self>,
         member: usize,
@@ -269,56 +268,56 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         outputs: &[CoreOutput<Self>],
         core: &Self::Core,
     );
-    /// A member has requested to write a new promise.
+    /// Called when a member requests to persist a new hard state.
     fn on_promise(checker: &mut Checker<Self>, member: usize, before: Promise, promise: Promise);
-    /// The promise is synced.
+    /// Called when the hard state is synced.
     fn promise_synced(checker: &mut Checker<Self>, member: usize, promise: Promise);
-    /// How often leadership changed for an accepted reason.
+    /// Number of leader changes with a legitimate cause.
     fn excused_changes(_checker: &Checker<Self>) -> u64 {
         0
     }
-    /// Whether the clients' load keeps changing the leader for such a reason.
+    /// Whether client load alone causes repeated legitimate leader changes.
     fn load_changes_leaders(_config: &Self::Config) -> bool {
         false
     }
-    /// Whether a leader whose disk hangs makes room for another within a few election timeouts.
+    /// Whether a leader with a stuck disk is replaced within a few election timeouts.
     fn replaces_stuck_leaders(_config: &Self::Config) -> bool {
         false
     }
-    /// Whether a restart may recover this promise although a different one was synced last.
+    /// Whether recovery may yield this hard state even though a different one was synced last.
     fn accepts_recovered_promise(_synced: Promise, _found: Promise, _last: Position) -> bool {
         false
     }
-    /// A process has started.
+    /// Called when a process starts.
     fn on_start(checker: &mut Checker<Self>, member: usize, found: &RecoveredState);
-    /// The protocol was told that the members are others now.
+    /// Called when the protocol is notified of a new configuration.
     fn on_reconfigured(_checker: &mut Checker<Self>, _member: usize, _now: Instant) {}
-    /// Whether the members for which `holds` is true are a quorum by which this member may decide.
+    /// Whether the members that satisfy `holds` form a quorum in a configuration that this member may use.
     fn is_quorum_for(checker: &Checker<Self>, _member: usize, holds: impl Fn(NodeId) -> bool) -> bool {
         checker.is_quorum(holds)
     }
-    /// An entry is committed, as the checker learns for the first time.
+    /// Called when the checker first sees an entry committed.
     fn on_committed(_checker: &mut Checker<Self>, _place: u64, _logged: EntryRecord) {}
-    /// This member was the first to know entries to be committed.
+    /// Checks the member that was first to commit new entries.
     fn check_commit_decision(_checker: &mut Checker<Self>, _member: usize) {}
-    /// A member has learned that its log is committed up to and including this entry.
+    /// Called when a member's commit position advances to `logged`.
     fn on_commit_advanced(checker: &mut Checker<Self>, member: usize, logged: EntryRecord);
-    /// The number of the operation in an entry; 0 if it has none.
+    /// The entry's operation number, or 0 if it has none.
     fn op_of(entry: &Entry) -> u64;
     /// Whether an entry at `next` may directly follow one at `before`.
     fn follows(before: Position, next: Position) -> bool;
-    /// A member reports that it leads: no other member may still act as the leader of an older epoch.
+    /// Called when a member becomes leader. No other member may still act as leader of an older epoch.
     fn on_leadership(world: &mut World<Self>, member: usize, epoch: u64);
 }
 
-/// The first token of the stack's own clients.
+/// First request token of the stack-specific clients.
 pub(crate) const FIRST_CLIENT_TOKEN: u64 = 1 << 48;
 
 /// The state machine of a system.
 pub(crate) type Machine<P> = <P as SystemUnderTest>::Machine;
-/// The responses of its state machine.
+/// The state machine's response type.
 pub(crate) type ResponseOf<P> = <Machine<P> as StateMachine>::Response;
-/// The events of its state machine.
+/// The state machine's event type.
 pub(crate) type MachineEventOf<P> = <Machine<P> as StateMachine>::Event;
 /// The protocol's messages.
 pub(crate) type Message<P> = <<P as SystemUnderTest>::Core as Consensus>::Message;
@@ -331,13 +330,13 @@ pub(crate) type ArrivedSnapshot<P> = <<P as SystemUnderTest>::Store as Store>::A
 
 /// An event on a link.
 pub(crate) trait LinkEvent: fmt::Debug {
-    /// The member whose process must run for this event. While it is paused, the event waits.
+    /// The member that must be running to handle this event. The event is queued while that member is paused.
     fn process(&self) -> Option<usize>;
     /// Whether another member still needs this event if that process dies.
     fn outlives_process(&self) -> bool;
 }
 
-/// A member's log and snapshots, in the product's own storage.
+/// A member's log and snapshots, backed by the production storage code.
 pub(crate) trait Store {
     /// A snapshot from a peer, complete and synced.
     type ArrivedSnapshot;
@@ -346,9 +345,9 @@ pub(crate) trait Store {
     fn write(&mut self, batch: &[Persist]) -> Result<(), storage::Fault>;
     /// Syncs all writes.
     fn sync(&mut self) -> Result<(), storage::Fault>;
-    /// Cuts the log up to and including an index, as far as a durable snapshot covers it.
+    /// Compacts the log up to and including `upto`, but not beyond the durable snapshot.
     fn cut(&mut self, upto: u64) -> Result<(), storage::Fault>;
-    /// Removes one file that was cut off the log, if there is one. Returns whether there may be others.
+    /// Removes one compacted log file, if any. Returns whether more may remain.
     fn remove_next(&mut self) -> Result<bool, storage::Fault>;
     /// Reads entries from the log.
     fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, storage::Fault>;

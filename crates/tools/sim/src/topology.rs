@@ -52,7 +52,6 @@ fn all_pairs(members: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..members).flat_map(move |a| (0..members).map(move |b| (a, b))).filter(|(a, b)| a != b)
 }
 
-/// Puts the items in a random order.
 pub(crate) fn shuffle<T>(items: &mut [T], chance: &mut Chance) {
     for at in (1..items.len()).rev() {
         items.swap(at, chance.below(at as u64 + 1) as usize);

@@ -51,7 +51,7 @@ impl Trace {
         Trace { wanted, ..Trace::default() }
     }
 
-    /// Records an event: `what` goes into the hash, `line` into the text.
+    /// Records an event: `hash_input` goes into the hash, and `line` into the text.
     #[inline]
     pub(crate) fn note<L: Into<TraceLine>>(&mut self, now: Instant, what: u64, line: impl FnOnce() -> L) {
         self.hash = mix(mix(self.hash, now.as_nanos()), what);
@@ -60,12 +60,10 @@ impl Trace {
         }
     }
 
-    /// From now on there is text.
     pub(crate) fn write_text(&mut self) {
         self.wanted = true;
     }
 
-    /// Whether there is text.
     pub(crate) fn is_text(&self) -> bool {
         self.wanted
     }

@@ -1,4 +1,4 @@
-//! Disturbs a healed core in several ways, one after the other. Only one of them is a reason to change the leader.
+//! Runs a sequence of disruptions against the healed core. Only one of them requires a leader change.
 
 use crate::invariant::Invariant;
 use crate::system_under_test::SystemUnderTest;
@@ -7,7 +7,7 @@ use crate::trace::TraceLine;
 use crate::world::{World, id};
 use std::time::Duration;
 
-/// How long a leader is busy.
+/// Duration of the pause that simulates a busy leader.
 const BUSY: Duration = Duration::from_secs(2);
 
 impl<P: SystemUnderTest> World<P> {
@@ -21,7 +21,7 @@ impl<P: SystemUnderTest> World<P> {
             && (!P::replaces_stuck_leaders(&self.plan.config) || self.hang_leaders_disk(core))
     }
 
-    /// Cuts random links, but none between the leader and a quorum. Members without a link to the leader must not disturb the
+    /// Blocks random paths, but none between the leader and a quorum. Members that cannot reach the leader must not disrupt the
     /// others.
     fn cut_spare_links(&mut self, core: &[usize]) -> bool {
         let Some(leader) = self.agreed_leader(core).filter(|_| !self.plan.isolated_members_disrupt) else { return true };
@@ -41,7 +41,7 @@ impl<P: SystemUnderTest> World<P> {
         let spare = pairs.filter(|&(from, to)| from != to && !needed(from, to) && !needed(to, from));
         let cuts: BlockedPaths = spare.collect::<Vec<_>>().into_iter().filter(|_| self.chance.one_in(1, 2)).collect();
         self.trace.note(self.now, 26, || {
-            TraceLine::Fault(format!("links are down that m{} can spare: {}", leader + 1, crate::chaos::pairs(&cuts)))
+            TraceLine::Fault(format!("blocked paths that leader m{} does not need: {}", leader + 1, crate::chaos::pairs(&cuts)))
         });
         self.cut(&cuts);
         let timeout = self.liveness_timeout();
@@ -60,14 +60,14 @@ impl<P: SystemUnderTest> World<P> {
         self.check_serving(core)
     }
 
-    /// Whether these members are a quorum of every configuration that counts.
+    /// Whether `members` form a quorum of every configuration in use.
     fn is_quorum(&self, members: &[usize]) -> bool {
         let lists = P::counted_configurations(self);
         lists.iter().all(|list| list.is_quorum(|voter| members.iter().any(|&member| id(member) == voter)))
     }
 
-    /// Pauses the leader while clients wait. It stays the leader, or one other member replaces it. The others can notice only
-    /// that it does not answer.
+    /// Pauses the leader while requests are pending, so that its peers observe only silence. At most one leader change may
+    /// follow.
     fn keep_leader_busy(&mut self, core: &[usize]) -> bool {
         let Some(leader) = self.agreed_leader(core) else { return true };
         let changes = self.checker.borrow().leader_changes;
@@ -91,7 +91,7 @@ impl<P: SystemUnderTest> World<P> {
         self.check_serving(core)
     }
 
-    /// Checks that all members of the core answer, and hold the same data.
+    /// Checks that all members of the core serve requests and have the same data.
     fn check_serving(&mut self, core: &[usize]) -> bool {
         if self.violation().is_some() || !self.await_agreement(core) {
             return false;
@@ -105,7 +105,7 @@ impl<P: SystemUnderTest> World<P> {
         self.violation().is_none()
     }
 
-    /// Pauses the leader, and with it so many others that the rest can elect nobody.
+    /// Pauses the leader and enough other members that the rest cannot elect a new one.
     fn pause_quorum(&mut self, core: &[usize]) -> bool {
         let Some(leader) = self.agreed_leader(core) else { return true };
         let list = P::final_configuration(self);
@@ -115,7 +115,7 @@ impl<P: SystemUnderTest> World<P> {
         let mut paused = vec![leader];
         while let Some(member) = awake.pop() {
             paused.push(member);
-            // ZooKeeper's followers leave a silent leader. It stays only if a quorum was paused with it.
+            // ZooKeeper followers disconnect from a silent leader, so it stays leader only if a quorum is paused with it.
             let forced = P::SESSIONS && !self.is_quorum(&paused);
             if votes(&awake) < list.majority() && !forced && self.chance.one_in(2, 3) {
                 break;
@@ -129,13 +129,13 @@ impl<P: SystemUnderTest> World<P> {
         self.pause_core(core, core)
     }
 
-    /// Pauses these members for longer than any timeout. The others could not do better, so the leader must stay.
+    /// Pauses members for longer than any timeout. The rest cannot make progress either, so the leader must not change.
     fn pause_core(&mut self, core: &[usize], paused: &[usize]) -> bool {
         let timeout = self.liveness_timeout();
         let Some(leader) = self.agreed_leader(core) else { return true };
         let (changes, excused) = (self.checker.borrow().leader_changes, P::excused_changes(&self.checker.borrow()));
         self.trace
-            .note(self.now, 24, || TraceLine::Fault(format!("{} members stand still, and the leader is one", paused.len())));
+            .note(self.now, 24, || TraceLine::Fault(format!("{} members are paused, including the leader", paused.len())));
         for &member in paused {
             let late = self.chance.between(Duration::ZERO, Duration::from_millis(20));
             self.pause(member, timeout * 2 + late);
@@ -149,7 +149,8 @@ impl<P: SystemUnderTest> World<P> {
         self.violation().is_none()
     }
 
-    /// Hangs the leader's disk while clients write. What it cannot sync the others have, so one of them must lead soon.
+    /// Stalls the leader's disk under write load. The followers have the entries that it cannot sync, so one of them must take
+    /// over soon.
     fn hang_leaders_disk(&mut self, core: &[usize]) -> bool {
         let timeout = self.liveness_timeout();
         let Some(leader) = self.agreed_leader(core) else { return true };
@@ -165,7 +166,7 @@ impl<P: SystemUnderTest> World<P> {
         }
         if self.agreed_leader(&rest).is_none() {
             let what =
-                format!("the disk of m{} has hung for eight election timeouts, and nobody leads whose disk works", leader + 1);
+                format!("no healthy member took over within eight election timeouts after the disk of m{} hung", leader + 1);
             self.violate(Invariant::Liveness, what);
             return false;
         }

@@ -1,4 +1,4 @@
-//! The register clients: their operations, and the answers that they get.
+//! The register workload: client operations and their responses.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -14,62 +14,57 @@ use replica::{Answer, Refusal};
 pub(crate) struct Workload {
     options: WorkloadOptions,
     chance: Chance,
-    /// Indexed by number, from 1 on. Number 0 is not used.
+    /// Indexed by operation id, starting at 1. Index 0 is unused.
     operations: Vec<Operation>,
-    /// For each client, its unanswered operations.
+    /// Each client's pending operations.
     pub(crate) unanswered: Vec<Vec<u64>>,
-    /// For each client, the member that it uses.
+    /// The member that each client is connected to.
     pub(crate) member: Vec<usize>,
-    /// For each client, the last place that it has seen.
+    /// The highest entry ordinal that each client has observed.
     last_seen: Vec<u64>,
     /// The value of the next write.
     next_value: u64,
-    /// How many operations succeeded.
+    /// Number of successful operations.
     pub(crate) answered: u64,
 }
 
-/// One operation.
 #[derive(Clone, Copy, Debug)]
 struct Operation {
     client: usize,
     key: u16,
     change: Option<Change>,
     called: Instant,
-    /// How many entries were committed in the cluster when it arrived.
+    /// Number of entries committed in the cluster when the operation arrived.
     committed_before: u64,
-    /// It reads what one member holds, which may be old.
+    /// A local read, which may be stale.
     is_local: bool,
-    /// It belongs to no client that has seen anything before.
+    /// Probes belong to no client session, so they have no earlier observations.
     is_probe: bool,
     state: OperationState,
 }
 
-/// How an operation ended for its client.
+/// The state of an operation as its client sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum OperationState {
-    /// It is not answered yet.
     Open,
-    /// It succeeded, with this answer at this place.
+    /// Succeeded with this result at this entry ordinal.
     Answered { at: Instant, register: RegisterAnswer, place: u64 },
-    /// The member refused it.
     Refused(Refusal),
-    /// The client gave up.
     TimedOut,
 }
 
-/// What a client sends to a member.
+/// A client request to a member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ClientCall {
-    /// A write.
     Write(u64, Command),
-    /// A linearizable read: its number and its key.
+    /// A linearizable read: operation id and key.
     Read(u64, u16),
-    /// A read of what this member holds, which may be old.
+    /// A local read, which may be stale.
     LocalRead(u64, u16),
 }
 
 impl ClientCall {
-    /// The number of the operation.
+    /// Returns the operation id.
     pub(crate) fn op(&self) -> u64 {
         match self {
             ClientCall::Write(op, _) | ClientCall::Read(op, _) | ClientCall::LocalRead(op, _) => *op,
@@ -101,7 +96,7 @@ impl Workload {
         }
     }
 
-    /// Creates some operations that a client sends at once.
+    /// Creates a batch of operations that a client sends together.
     pub(crate) fn burst(&mut self, client: usize, now: Instant) -> Vec<ClientCall> {
         let count = 1 + self.chance.below(self.options.burst);
         (0..count)
@@ -109,7 +104,6 @@ impl Workload {
             .collect()
     }
 
-    /// Creates a read.
     pub(crate) fn read(&mut self, client: usize, now: Instant) -> ClientCall {
         let (op, key) = self.begin(client, now, None);
         if self.options.local_reads > 0 && self.chance.below(100) < self.options.local_reads {
@@ -119,14 +113,14 @@ impl Workload {
         ClientCall::Read(op, key)
     }
 
-    /// Creates a write without a known client.
+    /// Creates a write outside any client session.
     pub(crate) fn write_for_nobody(&mut self, now: Instant) -> ClientCall {
         let write = self.write(0, now);
         self.operations[write.op() as usize].is_probe = true;
         write
     }
 
-    /// Creates a write and a linearizable read without a known client.
+    /// Creates a write and a linearizable read outside any client session.
     pub(crate) fn probe(&mut self, now: Instant) -> Vec<ClientCall> {
         let write = self.write_for_nobody(now);
         let (op, key) = self.begin(0, now, None);
@@ -134,19 +128,18 @@ impl Workload {
         vec![write, ClientCall::Read(op, key)]
     }
 
-    /// A number for what an operator asks for. No client waits for it.
+    /// Allocates an operation id for an operator's request. No client waits for it.
     pub(crate) fn number_for_operator(&mut self) -> u64 {
         self.operations.push(self.operations[0]);
         self.operations.len() as u64 - 1
     }
 
-    /// The last place that the client of an operation has seen.
+    /// Returns the highest entry ordinal that the operation's client has observed.
     pub(crate) fn seen_by(&self, op: u64) -> u64 {
         let Operation { client, is_probe, .. } = self.operations[op as usize];
         if is_probe { 0 } else { self.last_seen[client] }
     }
 
-    /// Creates a write.
     pub(crate) fn write(&mut self, client: usize, now: Instant) -> ClientCall {
         let change = self.change();
         let (op, key) = self.begin(client, now, Some(change));
@@ -160,7 +153,7 @@ impl Workload {
         let op = self.operations.len() as u64;
         let key = self.chance.below(self.options.keys) as u16;
         if self.operations.len() == self.operations.capacity() {
-            // Growing copies all of them, and memory that is not touched costs nothing.
+            // Grow aggressively: reallocation copies every operation, while untouched memory is free.
             self.operations.reserve(7 * self.operations.len());
         }
         self.operations.push(Operation {
@@ -177,12 +170,11 @@ impl Workload {
         (op, key)
     }
 
-    /// An operation has arrived at a member, when so many entries were committed in the cluster.
+    /// Records the cluster's committed entry count when an operation reaches a member.
     pub(crate) fn arrived(&mut self, op: u64, committed_before: u64) {
         self.operations[op as usize].committed_before = committed_before;
     }
 
-    /// Chooses another member for a client.
     pub(crate) fn choose_other_member(&mut self, client: usize, members: usize) {
         self.member[client] = self.chance.below(members as u64) as usize;
     }
@@ -207,7 +199,7 @@ impl Workload {
         }
     }
 
-    /// Handles a member's answer. Returns the client if it waits for nothing more.
+    /// Handles a member's response. Returns the client if it has no more pending operations.
     pub(crate) fn answered<P: SystemUnderTest>(
         &mut self,
         member: usize,
@@ -218,7 +210,7 @@ impl Workload {
     ) -> Option<usize> {
         let operation = &mut self.operations[op as usize];
         let client = operation.client;
-        // Whether the position exists is checked below.
+        // The position is validated below.
         let to_answered = |position: &Position, response: &ResponseOf<P>, checker: &mut Checker<P>| {
             let place = checker.histories.place(*position).unwrap_or(0);
             let register = Machine::<P>::register_answer(response).unwrap_or_else(|what| {
@@ -240,13 +232,13 @@ impl Workload {
             Answer::Applied(position, response) | Answer::Read(position, response) => {
                 self.answered += 1;
                 let state = to_answered(position, response, checker);
-                let OperationState::Answered { place, .. } = state else { unreachable!("the closure returns nothing else") };
+                let OperationState::Answered { place, .. } = state else { unreachable!("the closure always returns a success") };
                 let seen = self.last_seen[client];
                 if !operation.is_probe {
                     self.last_seen[client] = seen.max(place);
                 }
                 if P::SESSIONS && !operation.is_probe && place < seen {
-                    let what = format!("client {client} had seen place {seen}, and was told by member {} of {place}", member + 1);
+                    let what = format!("client {client} had seen ordinal {seen}, but member {} returned {place}", member + 1);
                     checker.violate(Invariant::ReadsNeverGoBack, what);
                 }
                 state
@@ -260,7 +252,7 @@ impl Workload {
         self.close(client, op)
     }
 
-    /// A client gives up on an operation, and will never learn the outcome. Returns the client if it waits for nothing more.
+    /// Times out an operation, so its client never learns the outcome. Returns the client if it has no more pending operations.
     pub(crate) fn give_up(&mut self, op: u64) -> Option<usize> {
         let operation = &mut self.operations[op as usize];
         if operation.state != OperationState::Open {
@@ -277,23 +269,20 @@ impl Workload {
         open.is_empty().then_some(client)
     }
 
-    /// Whether an operation is still unanswered.
     pub(crate) fn is_open(&self, op: u64) -> bool {
         self.operations[op as usize].state == OperationState::Open
     }
 
-    /// Whether an operation succeeded.
     pub(crate) fn succeeded(&self, op: u64) -> bool {
         matches!(self.operations[op as usize].state, OperationState::Answered { .. })
     }
 
-    /// Describes how an operation ended.
     pub(crate) fn describe(&self, op: u64) -> String {
         let Operation { client, called, state, .. } = &self.operations[op as usize];
         format!("operation {op} of client {client}, called at {called}: {state:?}")
     }
 
-    /// Checks after the run that all answers are linearizable. Returns how many operations were checked.
+    /// Checks after the run that the history is linearizable. Returns the number of operations checked.
     pub(crate) fn check<P: SystemUnderTest>(
         &self,
         checker: &mut Checker<P>,
@@ -313,21 +302,21 @@ impl Workload {
     }
 }
 
-/// "Too many requests" and "never sent" promise that nothing was done. (A refusal after a change of leaders promises nothing: the forwarded
-/// operation may still reach a member that leads later.)
+/// `TooManyRequests` and `NeverSent` guarantee that the operation had no effect. A rejection after a leader change does not: the
+/// forwarded operation may still reach a later leader.
 fn check_refusal<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &mut Checker<P>) {
     let OperationState::Refused(why @ (Refusal::TooManyRequests | Refusal::NeverSent)) = operation.state else { return };
     if let Some(place) = checker.committed_at(op) {
-        let what = format!("operation {op} was refused ({why:?}), and was committed at place {place}");
+        let what = format!("operation {op} was rejected ({why:?}) but committed at ordinal {place}");
         checker.violate(Invariant::AnswersSurvive, what);
     }
 }
 
-/// An operation that took effect. If its client does not know that, the checker does.
+/// Returns the record of an operation that took effect. The checker supplies the outcome if the client never learned it.
 fn completed<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &Checker<P>) -> Option<ClientOperationRecord> {
     let Operation { key, change, mut called, is_local, state, .. } = *operation;
     if is_local {
-        // A local read may be old, but not wrong: treat it as called at the start of the run and answered only now.
+        // A local read may be stale but must be valid, so treat it as concurrent with the whole run.
         called = Instant::ZERO;
     }
     let (answered, register, place) = match (state, change) {

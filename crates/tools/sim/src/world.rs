@@ -1,4 +1,4 @@
-//! The simulated world: the members, the network, the clients and the time.
+//! The simulated world: members, network, clients and time.
 
 use crate::checked_core::CheckedCore;
 use crate::checker::{Checker, SharedChecker};
@@ -23,14 +23,14 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// After so many events it is looked whether there is time left.
+/// Number of events between checks of the wall-clock deadline.
 const EVENTS_PER_LOOK: u64 = 1024;
 
 /// The state of a simulation.
 pub(crate) struct World<P: SystemUnderTest> {
-    /// When to give up, by the clock of this machine.
+    /// Wall-clock deadline for the run.
     give_up_at: Option<std::time::Instant>,
-    /// How many events were handled.
+    /// Number of events handled.
     pub(crate) events: u64,
     pub(crate) plan: Plan<P>,
     pub(crate) now: Instant,
@@ -42,7 +42,7 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) checker: SharedChecker<P>,
     pub(crate) workload: Workload,
     pub(crate) trace: Trace,
-    /// What is seen of the run's end, if that was requested.
+    /// A recording of the end of the run, if requested.
     pub(crate) film: Option<Recording>,
     pub(crate) faults: FaultCounts,
     pub(crate) chance: Chance,
@@ -51,13 +51,13 @@ pub(crate) struct World<P: SystemUnderTest> {
     /// Reused for every event.
     pub(crate) effects: replica::Effects<Machine<P>>,
     pub(crate) protocol_effects: replica::ProtocolEffects<CheckedCore<P>>,
-    /// `Some` if each member's protocol and replica have a thread each.
+    /// `Some` if each member's protocol and replica run on separate threads.
     pub(crate) thread_delays: Option<Chance>,
-    /// Members whose disks were wiped or damaged. They are always a minority.
+    /// Members whose disks were wiped or corrupted. Always a minority.
     pub(crate) damaged_members: Vec<usize>,
-    /// The register clients have stopped.
+    /// Whether the register clients have stopped.
     pub(crate) clients_stopped: bool,
-    /// Tokens of leadership transfers count down from here.
+    /// Leadership transfer tokens count down from `u64::MAX`.
     pub(crate) next_transfer_token: u64,
 }
 
@@ -66,9 +66,8 @@ pub(crate) struct World<P: SystemUnderTest> {
 pub(crate) enum Phase {
     /// Faults are injected.
     Chaos,
-    /// A core is healed, and no new faults are injected. The core must work again.
+    /// A core set of members is healed and no new faults are injected. The core must recover.
     Calm {
-        /// The members of the core.
         core: Vec<usize>,
     },
 }
@@ -80,46 +79,46 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
     Start { member: usize },
     /// The timer of a process fires.
     Wake { member: usize, incarnation: u64 },
-    /// One half of a process takes its messages from the other, unless it is stalled.
+    /// The protocol or replica thread receives the other's messages, unless it is stalled.
     ThreadWakes { member: usize, incarnation: u64, half: MemberHalf, stalled_until: Instant },
     /// An event on a link.
     Link(P::LinkEvent),
-    /// A disk operation of a process has ended.
+    /// A disk operation completes.
     Disk { member: usize, incarnation: u64, event: DiskEvent },
     /// A client sends its next calls.
     ClientActs { client: usize },
     /// Calls arrive at a member.
     CallsArrive { member: usize, incarnation: u64, calls: Vec<ClientCall> },
-    /// A client gives up on an operation.
+    /// A client's operation times out.
     ClientGivesUp { op: u64 },
-    /// An event of a copy, unless a newer copy has replaced it.
+    /// An event for a duplicate member process. Ignored if a newer duplicate has replaced it.
     Copy { incarnation: u64, event: CopyEvent<P> },
     /// The next fault is injected.
     Chaos,
-    /// A fault comes on top of another one.
+    /// A follow-up fault is injected during another one.
     CompoundFault(FollowUpFault),
     /// A fault ends.
     FaultEnds(FaultEnd),
     /// A paused process resumes.
     Resume { member: usize },
-    /// A process dies.
+    /// A process crashes.
     Crash { member: usize, incarnation: u64, power: bool },
 }
 
-/// How a fault ends.
+/// The action that ends a fault.
 #[derive(Clone, Debug)]
 pub(crate) enum FaultEnd {
-    /// These paths are open again.
+    /// Unblocks these paths.
     Reconnect(BlockedPaths),
-    /// A flapping partition opens or closes again, and so many more times.
+    /// Toggles a flapping partition, with `remaining` more toggles to follow.
     Flap { cuts: BlockedPaths, left: u32, cut: bool },
-    /// These paths have their normal delays and losses again.
+    /// Restores normal delay and loss on these paths.
     RestoreNetwork(BlockedPaths),
-    /// The disk has its normal speed again.
+    /// Restores the disk's normal speed.
     RestoreDisk(usize),
-    /// The clock has its normal rate again.
+    /// Restores the clock's normal rate.
     RestoreClock(usize),
-    /// Leadership is transferred again, and so many more times.
+    /// Transfers leadership again. The value is the number of transfers remaining.
     TransferAgain(u32),
 }
 
@@ -165,7 +164,7 @@ impl<P: SystemUnderTest> World<P> {
         let copied = self.copies.draw();
         let others = [copied.then_some(&Fault::Copy), self.thread_delays.is_some().then_some(&Fault::StalledThread)];
         let names: Vec<&str> = enabled.iter().chain(others.into_iter().flatten()).map(|fault| fault.name()).collect();
-        let line = format!("{members} members; {}; what may go wrong: {}", P::describe_config(config), names.join(", "));
+        let line = format!("{members} members; {}; enabled faults: {}", P::describe_config(config), names.join(", "));
         self.trace.note(self.now, 0, || line);
         for member in 0..self.members.len() {
             let after = self.chance.between(Duration::ZERO, Duration::from_millis(100));
@@ -182,7 +181,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Handles events until `end`. False if an invariant was violated, or if there is no more time.
+    /// Handles events until `end`. Returns false on an invariant violation or at the wall-clock deadline.
     pub(crate) fn run_until(&mut self, end: Instant) -> bool {
         self.event_queue.push(end, SimEvent::FaultEnds(FaultEnd::Reconnect(Vec::new())));
         while let Some((time, event)) = self.event_queue.pop() {
@@ -226,14 +225,14 @@ impl<P: SystemUnderTest> World<P> {
             SimEvent::Chaos => self.on_chaos(),
             SimEvent::CompoundFault(compound_fault) => self.on_compound_fault(compound_fault),
             SimEvent::FaultEnds(fault_end) => self.on_fault_ends(fault_end),
-            // It belongs to an earlier pause that ended early.
+            // Stale event from an earlier pause that ended early.
             SimEvent::Resume { member } if self.now < self.members[member].paused_until => {}
             SimEvent::Resume { member } => self.resume(member),
             SimEvent::Crash { member, incarnation, power } => self.on_crash(member, incarnation, power),
         }
     }
 
-    /// A member that has not started yet, and knows nothing.
+    /// Adds a stopped member with an empty disk.
     pub(crate) fn add_member(&mut self, chance: &mut Chance) -> usize {
         let member = self.members.len();
         self.members.push(Member {
@@ -249,7 +248,7 @@ impl<P: SystemUnderTest> World<P> {
         self.event_queue.push(self.now + span, event);
     }
 
-    /// Counts a fault, and adds it to the trace.
+    /// Counts a fault and adds it to the trace.
     pub(crate) fn fault(&mut self, fault: Fault, line: impl FnOnce() -> String) {
         self.faults.count(fault);
         self.trace.note(self.now, 1_000 + fault as u64, || TraceLine::Fault(format!("{fault}: {}", line())));
@@ -263,12 +262,12 @@ impl<P: SystemUnderTest> World<P> {
         self.checker.borrow().violation.clone()
     }
 
-    /// Whether this incarnation of a member still runs.
+    /// Returns whether this incarnation of the member is still running.
     pub(crate) fn is_running(&self, member: usize, incarnation: u64) -> bool {
         self.members[member].incarnation == incarnation && self.members[member].process.is_some()
     }
 
-    /// The running leader of the latest term.
+    /// Returns the running leader with the highest term.
     pub(crate) fn leader(&self) -> Option<usize> {
         let checker = self.checker.borrow();
         (0..self.members.len())
@@ -278,7 +277,7 @@ impl<P: SystemUnderTest> World<P> {
 }
 
 impl<P: SystemUnderTest> SimEvent<P> {
-    /// The member whose process must run for this event. While it is paused, the event waits.
+    /// Returns the member whose process handles this event. The event is deferred while that process is paused.
     fn process(&self) -> Option<usize> {
         match self {
             SimEvent::Wake { member, .. }

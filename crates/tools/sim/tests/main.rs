@@ -1,4 +1,4 @@
-//! Tests the simulator with some seeds and with known bugs.
+//! Simulator tests: seed runs and mutation tests.
 
 mod mutants;
 mod seeds;

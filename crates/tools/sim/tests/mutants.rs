@@ -1,11 +1,12 @@
-//! Tests that the invariants find known bugs. Each bug is put back alone, and must be found within a hundred seeds, or in the range that its test names.
+//! Mutation tests for the invariants. Each known bug is reintroduced in isolation and must be detected within 100 seeds, or
+//! within the test's seed range.
 //!
 //! `cargo test -p sim --profile proof mutants::`
 
 use sim::{Invariant, Mutant, SimOptions, SimTarget, run};
 use std::ops::RangeInclusive;
 
-/// The cluster in which a known bug shows.
+/// Returns options for the simulation target that exposes `mutant`.
 fn options(mutant: Mutant) -> SimOptions {
     let protocol = match mutant {
         Mutant::Zab(_) | Mutant::NewestLinkWins => SimTarget::Zab,
@@ -29,12 +30,12 @@ fn is_found(mutant: Mutant) {
     is_found_within(1..=100, mutant);
 }
 
-/// A search that would take long begins at the seed that finds the bug today.
+/// To save time, slow searches start at the seed that currently detects the bug.
 fn is_found_within(seeds: RangeInclusive<u64>, mutant: Mutant) {
     is_found_in(seeds, &options(mutant));
 }
 
-/// Members come and go in a cluster that begins with so many.
+/// Enables membership changes in a cluster with an initial size of `members`.
 fn is_found_while_members_change(seeds: RangeInclusive<u64>, mutant: raft::Mutant, members: usize) {
     is_found_in(seeds, &SimOptions { members, member_changes: Some(true), ..options(Mutant::Raft(mutant)) });
 }
@@ -44,7 +45,7 @@ fn is_found_in(seeds: RangeInclusive<u64>, options: &SimOptions) {
     let mut violations = seeds.clone().filter_map(|seed| Some((seed, run(&SimOptions { seed, ..options.clone() }).violation?)));
     // A crash alone does not count.
     let found = violations.find(|(_, violation)| violation.invariant != Invariant::NoCrash);
-    let (seed, violation) = found.unwrap_or_else(|| panic!("{mutant:?} was not found in the seeds {seeds:?}"));
+    let (seed, violation) = found.unwrap_or_else(|| panic!("{mutant:?} was not detected by seeds {seeds:?}"));
     println!("{mutant:?}, seed {seed}: {violation}");
 }
 
@@ -71,8 +72,8 @@ fn a_forwarded_proposal_sent_twice_is_found() {
 #[test]
 fn a_proposal_that_was_prepared_under_an_earlier_leadership_is_found() {
     let options = SimOptions { two_threads: Some(true), ..options(Mutant::IgnoresLeadership) };
-    let found = (1..=100).find_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation).expect("a seed that shows it");
-    // The tree notices it before any other check can.
+    let found = (1..=100).find_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation).expect("some seed detects the mutant");
+    // The data tree detects this before any other check.
     assert!(found.to_string().contains("a transaction that stands elsewhere"), "{found}");
 }
 
@@ -133,7 +134,7 @@ fn a_learner_that_is_counted_is_found() {
 
 #[test]
 fn a_member_that_stands_before_it_has_applied_a_change_is_found() {
-    // Whoever was alone according to its last snapshot stands as soon as it starts. One seed in fifty gets there.
+    // A member that is the only voter in its last snapshot campaigns as soon as it starts. One seed in fifty reaches that state.
     is_found_while_members_change(195..=500, raft::Mutant::StandsBeforeChange, 1);
 }
 
@@ -154,7 +155,7 @@ fn a_cluster_that_is_founded_anew_under_its_old_identity_is_found() {
 
 #[test]
 fn a_vote_that_compares_index_before_term_is_found() {
-    // In few seeds does an isolated leader get a longer log than its successor and become a candidate again.
+    // Few seeds have an isolated leader grow a longer log than its successor and then campaign again.
     is_found_within(216..=300, Mutant::Raft(raft::Mutant::VoteComparesIndexBeforeTerm));
 }
 
@@ -316,7 +317,7 @@ fn a_read_that_is_older_than_its_zxid_is_found_in_a_node_that_others_write() {
     let options = options(Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterAnswers));
     let mut violations = (12..=100).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation);
     let found = violations.find(|violation| violation.invariant == Invariant::ReadsMatchTheirZxid);
-    println!("{}", found.expect("a seed that shows it"));
+    println!("{}", found.expect("some seed detects the mutant"));
 }
 
 #[test]
@@ -329,9 +330,9 @@ fn a_session_that_expires_while_its_relay_answers_reads_is_found() {
     is_found_within(80..=300, Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));
 }
 
-/// Prints for each known bug how many of a hundred seeds find it.
+/// Prints how many of 100 seeds detect each mutant.
 #[test]
-#[ignore = "a figure for people; takes minutes"]
+#[ignore = "informational; takes minutes"]
 fn how_many_of_a_hundred_seeds_find_each() {
     let mutants = [
         Mutant::Raft(raft::Mutant::VoteBeforeSync),

@@ -30,9 +30,9 @@ fn clusters_of_any_size_survive() {
 fn clusters_whose_members_change_survive() {
     for members in [1, 3, 5] {
         let summary = search(1..=4, &SimOptions { members, member_changes: Some(true), ..short(1) }, 2, |_| true);
-        assert_eq!(summary.violations, [], "{members} members at first");
+        assert_eq!(summary.violations, [], "{members} initial members");
         let changes = summary.checks.get("changes of members").copied().unwrap_or_default();
-        assert!(changes >= 5, "{members} members at first: {changes} changes");
+        assert!(changes >= 5, "{members} initial members: {changes} changes");
     }
     let etcd = SimOptions { members: 3, member_changes: Some(true), protocol: SimTarget::Etcd, ..short(1) };
     assert_eq!(search(1..=3, &etcd, 2, |_| true).violations, []);
@@ -47,14 +47,15 @@ fn ensembles_of_any_size_survive() {
     }
 }
 
-/// A server's clock stands still. The last acknowledgement that it needs to lead comes from a server that has a later epoch by then.
+/// A server's clock stalls. The last acknowledgement that it needs to become leader comes from a server that has since moved to a
+/// later epoch.
 #[test]
 fn a_leader_whose_last_acknowledgement_came_late_is_one_of_the_past() {
     let options = SimOptions { members: 3, observers: 2, protocol: SimTarget::Zab, ..SimOptions::new(556) };
     assert_eq!(run(&options).violation, None);
 }
 
-/// The sender of a snapshot dies while the receiver syncs it. The receiver must not wait for that leader any more.
+/// A snapshot's sender dies while the receiver is syncing it. The receiver must stop waiting for that leader.
 #[test]
 fn a_snapshot_that_outlives_its_sender_binds_nobody() {
     assert_eq!(run(&SimOptions::new(1081)).violation, None);
@@ -96,9 +97,9 @@ fn the_same_seed_tells_the_same_story() {
         let told = SimOptions { trace: true, ..options.clone() };
         let (one, other) = (run(&told), run(&told));
         assert_eq!(one.hash, other.hash);
-        assert!(one.trace == other.trace, "the same events in other words");
+        assert!(one.trace == other.trace, "same events but different trace text");
         let silent = run(&options);
-        assert_eq!(silent.hash, one.hash, "whether words are wanted changes nothing");
+        assert_eq!(silent.hash, one.hash, "tracing must not affect the run");
         assert_ne!(run(&SimOptions { seed: 3, ..options }).hash, one.hash);
     }
 }
@@ -116,10 +117,10 @@ fn a_search_that_has_no_time_left_still_ends_its_first_seed() {
 }
 
 #[test]
-#[ignore = "takes a minute; run it optimized"]
+#[ignore = "takes a minute; use an optimized build"]
 fn seeds_reach_what_they_are_for() {
-    // TCP neither loses, duplicates nor reorders data, and ZooKeeper's log cannot detect damage at its end.
-    // ZooKeeper clusters are not recreated.
+    // TCP does not drop, duplicate or reorder data, and ZooKeeper's log cannot detect a corrupt tail. ZooKeeper clusters are not
+    // recreated.
     let zab_never_meets = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::DamagedLog, Fault::ClusterRecreated];
     for (protocol, never) in [(SimTarget::Raft, &[][..]), (SimTarget::Zab, &zab_never_meets)] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
@@ -128,7 +129,7 @@ fn seeds_reach_what_they_are_for() {
         for (&seeds, &fault) in summary.seeds_with.iter().zip(Fault::ALL).filter(|(_, fault)| !never.contains(fault)) {
             assert!(seeds * 50 >= summary.seeds, "{protocol:?}, {fault}: in {seeds} of {} seeds", summary.seeds);
             if fault == Fault::LostWrites {
-                assert!(seeds * 10 >= summary.seeds * 3, "unsynced writes were lost in {seeds} of {} seeds only", summary.seeds);
+                assert!(seeds * 10 >= summary.seeds * 3, "unsynced writes were lost in only {seeds} of {} seeds", summary.seeds);
             }
         }
     }

@@ -1,27 +1,26 @@
-//! A file on a disk with a page cache: what a process reads, and what a power failure leaves.
+//! A simulated file with a page cache, which tracks visible and durable contents separately.
 
 use consensus::Chance;
 use std::sync::Arc;
 
-/// A sector is written completely or not at all.
+/// Sector size in bytes. Sector writes are atomic.
 pub(super) const SECTOR: usize = 512;
 
-/// One file.
 #[derive(Debug, Default)]
 pub(super) struct File {
-    /// Each handle holds a copy.
+    /// Reference count of open handles.
     pub(super) open: Arc<()>,
-    /// The content that a process reads.
+    /// Contents as seen by a process.
     visible: Vec<u8>,
-    /// The content that a power failure leaves.
+    /// Contents that survive a power failure.
     durable: Vec<u8>,
     /// The numbers of the sectors written since the last sync, in order.
     unsynced: Vec<u32>,
-    /// The contents of all but those of the last write, which are still as a process reads them.
+    /// Contents of the `unsynced` sectors, except those of the last write, which are still in `visible`.
     cached: Vec<u8>,
     /// The file has grown since the last sync.
     length_grew: bool,
-    /// The first offset that the last sync wrote.
+    /// Lowest offset written by the last sync.
     last_synced: usize,
 }
 
@@ -32,9 +31,9 @@ pub(crate) enum UnsyncedLoss {
     Nothing,
     /// All of them.
     Everything,
-    /// The later ones: a torn write.
+    /// A suffix: a torn write.
     Tail,
-    /// A random part of them.
+    /// A random subset.
     Scattered,
 }
 
@@ -83,12 +82,12 @@ impl File {
         self.unsynced.extend((start / SECTOR) as u32..end.div_ceil(SECTOR) as u32);
     }
 
-    /// A new file with what a power failure would leave.
+    /// Copies the durable contents to a new file.
     pub(super) fn copy(&self) -> File {
         File { visible: self.durable.clone(), durable: self.durable.clone(), ..File::default() }
     }
 
-    /// Everything written so far survives a power failure.
+    /// Makes all writes durable.
     pub(super) fn sync(&mut self) {
         if let Some(&first) = self.unsynced.iter().min() {
             self.last_synced = first as usize * SECTOR;
@@ -100,12 +99,12 @@ impl File {
         self.forget_cache();
     }
 
-    /// A sync fails. The kernel still marks the pages as clean, so some never reach the disk.
+    /// Simulates a failed sync. The kernel still marks the pages clean, so some never reach the disk.
     pub(super) fn fail_sync(&mut self, chance: &mut Chance) {
         self.settle(UnsyncedLoss::Scattered, chance);
     }
 
-    /// A power failure. Returns how many sectors were lost.
+    /// Simulates a power failure. Returns the number of lost sectors.
     pub(super) fn lose_unsynced(&mut self, loss: UnsyncedLoss, chance: &mut Chance) -> usize {
         let lost = self.settle(loss, chance);
         self.visible.clone_from(&self.durable);
@@ -159,7 +158,7 @@ impl File {
         self.length_grew = false;
     }
 
-    /// Damages data before the last byte that is not zero. False if there is none.
+    /// Corrupts data starting at or before the last nonzero byte. Returns false if there is none.
     pub(super) fn damage(&mut self, chance: &mut Chance) -> bool {
         let Some(last) = self.durable.iter().rposition(|&byte| byte != 0) else { return false };
         let at = chance.below(last as u64 + 1) as usize;
@@ -177,7 +176,7 @@ impl File {
         true
     }
 
-    /// Damages some bytes before the data that was synced last. False if there are none.
+    /// Corrupts a few bytes before the most recently synced data. Returns false if there are too few.
     pub(super) fn damage_before_last_sync(&mut self, chance: &mut Chance) -> bool {
         let length = 1 + chance.below(40) as usize;
         let Some(last) = self.last_synced.min(self.durable.len()).checked_sub(length) else { return false };
@@ -193,7 +192,7 @@ impl File {
     }
 }
 
-/// Grows in large steps. Memory that is never touched costs nothing, and each move touches new pages.
+/// Reserves in large steps: untouched memory is free, whereas each reallocation touches new pages.
 fn make_room(bytes: &mut Vec<u8>, length: usize) {
     if length > bytes.capacity() {
         bytes.reserve(8 * length - bytes.len());
@@ -230,7 +229,7 @@ mod tests {
             file.lose_unsynced(if seed % 2 == 0 { UnsyncedLoss::Tail } else { UnsyncedLoss::Scattered }, &mut chance);
             assert_eq!(file.visible[..700], [1; 700]);
             for sector in file.visible.get(1_024..).unwrap_or(&[]).chunks(SECTOR) {
-                assert!(sector.iter().all(|&byte| byte == sector[0]), "half a sector was written");
+                assert!(sector.iter().all(|&byte| byte == sector[0]), "partial sector write");
             }
         }
     }

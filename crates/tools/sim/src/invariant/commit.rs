@@ -1,4 +1,4 @@
-//! 6 to 9 and 21: what is committed is synced on a quorum, equal on all members, and applied once.
+//! Invariants 6 to 9 and 21: committed entries are synced on a quorum, identical on all members, and applied once.
 
 use crate::checker::{Checker, MemberRecord};
 use crate::invariant::Invariant;
@@ -9,7 +9,7 @@ impl<P: SystemUnderTest> Checker<P> {
     /// Checks the last position that a member knows to be committed.
     pub(crate) fn check_commit(&mut self, member: usize, position: Position) {
         let Some(commit) = self.histories.place(position) else {
-            let what = format!("member {} believes {position} committed, which nobody ever appended", member + 1);
+            let what = format!("member {} committed {position}, which was never appended", member + 1);
             return self.violate(Invariant::StateMachineSafety, what);
         };
         let record = &mut self.members[member];
@@ -18,32 +18,32 @@ impl<P: SystemUnderTest> Checker<P> {
             return;
         }
         if commit < before {
-            let what = format!("what member {} believes committed went back from place {before} to {position}", member + 1);
+            let what = format!("commit position of member {} regressed from ordinal {before} to {position}", member + 1);
             return self.violate(Invariant::NothingGoesBack, what);
         }
         let Some(&logged) = record.log.get(commit as usize - 1) else {
-            let what = format!("member {} believes {position} committed, but its log ends before", member + 1);
+            let what = format!("member {} committed {position}, beyond the end of its log", member + 1);
             return self.violate(Invariant::StateMachineSafety, what);
         };
         P::on_commit_advanced(self, member, logged);
         match self.committed.get(commit as usize - 1) {
             Some(known) if *known == logged => {}
             Some(known) => {
-                let what = format!("member {} believes {} committed, others {}", member + 1, logged.position, known.position);
+                let what = format!("member {} committed {} where other members committed {}", member + 1, logged.position, known.position);
                 self.violate(Invariant::StateMachineSafety, what);
             }
             None => self.commit_more(member, commit),
         }
     }
 
-    /// Entries are known to be committed for the first time: checks that a quorum has synced them.
+    /// Records newly committed entries and checks that a quorum has synced them.
     fn commit_more(&mut self, member: usize, commit: u64) {
         let logged = self.members[member].log[commit as usize - 1];
         let keeps = |record: &&MemberRecord<P>| record.may_have_acknowledged(commit, logged);
         let keepers: Vec<NodeId> = self.members.iter().filter(keeps).map(|record| record.id).collect();
         if !P::is_quorum_for(self, member, |id| keepers.contains(&id)) {
             let what = format!(
-                "member {} believes {} committed, which is on the disks of {keepers:?}, no quorum",
+                "member {} committed {} without a quorum: synced only on {keepers:?}",
                 member + 1,
                 logged.position
             );
@@ -68,7 +68,7 @@ impl<P: SystemUnderTest> Checker<P> {
         }
         let earlier = std::mem::replace(&mut self.operations[at], place);
         if earlier > 0 {
-            self.violate(Invariant::AppliedOnce, format!("operation {op} is committed at place {earlier} and again at {place}"));
+            self.violate(Invariant::AppliedOnce, format!("operation {op} was committed twice, at ordinals {earlier} and {place}"));
         }
     }
 
@@ -80,21 +80,21 @@ impl<P: SystemUnderTest> Checker<P> {
         match self.committed.get(place as usize - 1) {
             Some(logged) if logged.position == position && logged.op == op => {}
             logged => {
-                let what = format!("member {} applied {position} (operation {op}), where {logged:?} is committed", member + 1);
+                let what = format!("member {} applied {position} (operation {op}), but the committed entry is {logged:?}", member + 1);
                 return self.violate(Invariant::StateMachineSafety, what);
             }
         }
         if digest.is_some_and(|digest| !self.histories.digest_agrees(position, digest)) {
-            let what = format!("the machine of member {} is not what the others are at {position}", member + 1);
+            let what = format!("state machine of member {} diverged at {position}", member + 1);
             self.violate(Invariant::StateMachineSafety, what);
         }
     }
 
-    /// A client was told that its write was applied at `position`.
+    /// Checks a response that reports a write as applied at `position`.
     pub(crate) fn check_answer(&mut self, op: u64, position: Position) {
         let logged = self.committed_at(op).and_then(|place| self.committed.get(place as usize - 1));
         if logged.is_none_or(|logged| logged.position != position) {
-            let what = format!("operation {op} was answered as applied at {position}; committed is {logged:?}");
+            let what = format!("operation {op} was acknowledged at {position}, but the committed entry is {logged:?}");
             self.violate(Invariant::AnswersSurvive, what);
         }
     }

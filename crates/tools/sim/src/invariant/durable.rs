@@ -1,11 +1,11 @@
-//! 2, 3, 7, 8 and 22: synced data survives a restart, and no message leaves before the sync that it depends on.
+//! Invariants 2, 3, 7, 8 and 22: synced data survives a restart, and no message is sent before the sync that it depends on.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Configuration, Position, Promise, Role, Ticket};
 
-/// What a member has recovered from its disk at a start.
+/// State recovered from disk at startup.
 #[derive(Clone, Debug)]
 pub(crate) struct RecoveredState {
     pub(crate) promise: Promise,
@@ -13,24 +13,24 @@ pub(crate) struct RecoveredState {
     /// (first position, length) of each run of entries after the base, in order.
     pub(crate) runs: Vec<(Position, u64)>,
     pub(crate) last: Position,
-    /// The last position in its newest snapshot.
+    /// The last position in the newest snapshot.
     pub(crate) applied: Position,
     /// The configuration in the snapshot, if it has one.
     pub(crate) configuration: Option<Configuration>,
 }
 
 impl<P: SystemUnderTest> Checker<P> {
-    /// A member has requested to write a new promise.
+    /// Checks a request to persist a new hard state.
     pub(crate) fn on_promise(&mut self, member: usize, promise: Promise) {
         let before = std::mem::replace(&mut self.members[member].promise, promise);
         if promise.epoch < before.epoch || promise.current < before.current || promise.committed < before.committed {
-            let what = format!("member {} promised {promise:?} after {before:?}", member + 1);
+            let what = format!("hard state of member {} regressed from {before:?} to {promise:?}", member + 1);
             self.violate(Invariant::NothingGoesBack, what);
         }
         P::on_promise(self, member, before, promise);
     }
 
-    /// The disk has synced all writes up to this ticket.
+    /// Records that all writes up to `ticket` are synced.
     pub(crate) fn synced(&mut self, member: usize, ticket: Ticket) {
         while self.members[member].pending.front().is_some_and(|pending| pending.ticket <= ticket) {
             let record = &mut self.members[member];
@@ -43,12 +43,12 @@ impl<P: SystemUnderTest> Checker<P> {
         }
     }
 
-    /// An acknowledgement of entries leaves only after the entries and the term are synced.
+    /// Checks that entries are acknowledged only after they and the term are synced.
     pub(crate) fn check_append_synced(&mut self, member: usize, term: u64, upto: u64) {
         let record = &self.members[member];
         if record.synced < upto || record.promise_synced.epoch < term {
             let what = format!(
-                "member {} acknowledged the first {upto} entries in term {term}; on its disk are {} and term {}",
+                "member {} acknowledged {upto} entries in term {term}, but has synced only {} entries and term {}",
                 member + 1,
                 record.synced,
                 record.promise_synced.epoch
@@ -57,19 +57,18 @@ impl<P: SystemUnderTest> Checker<P> {
         }
     }
 
-    /// A process has ended.
     pub(crate) fn died(&mut self, member: usize) {
         let record = &mut self.members[member];
         record.alive = false;
         record.role = Role::Follower { leader: None };
     }
 
-    /// The disk of a member was replaced by an empty one. The member must never take part again.
+    /// Records a disk wipe after which the member must never rejoin.
     pub(crate) fn wiped(&mut self, member: usize) {
         self.members[member].disk_lost = true;
     }
 
-    /// The disk of a member was replaced by an empty one. The member may take part again after a leader has filled it.
+    /// Records a disk wipe after which the member may rejoin, once a leader has resynchronized it.
     pub(crate) fn emptied(&mut self, member: usize) {
         self.damaged(member);
         let record = &mut self.members[member];
@@ -78,7 +77,8 @@ impl<P: SystemUnderTest> Checker<P> {
         record.pending.clear();
     }
 
-    /// Some synced data of a member was damaged. The rest does not count until a leader has told it what is committed.
+    /// Records corruption of synced data. The member's remaining data is not counted until it learns the commit index from a
+    /// leader.
     pub(crate) fn damaged(&mut self, member: usize) {
         let record = &mut self.members[member];
         if !record.damaged {
@@ -90,7 +90,7 @@ impl<P: SystemUnderTest> Checker<P> {
         record.promise = Promise::default();
     }
 
-    /// A member that must abstain does so. When it stops abstaining, it has synced all that was committed when it started.
+    /// Checks that a member abstains until it has synced everything that was committed when it started.
     pub(crate) fn check_abstention(&mut self, member: usize, abstains: bool) {
         let record = &mut self.members[member];
         if abstains {
@@ -100,7 +100,7 @@ impl<P: SystemUnderTest> Checker<P> {
         record.lost_entries = Vec::new();
         if record.synced < record.committed_at_start {
             let what = format!(
-                "member {} votes again with {} entries; {} were committed when it started",
+                "member {} resumed voting with {} entries, but {} were committed when it started",
                 member + 1,
                 record.synced,
                 record.committed_at_start
@@ -109,10 +109,10 @@ impl<P: SystemUnderTest> Checker<P> {
         }
     }
 
-    /// A process has started with this recovered state.
+    /// Checks and records the state that a process recovered at startup.
     pub(crate) fn started(&mut self, member: usize, found: &RecoveredState) {
         if self.members[member].disk_lost {
-            let what = format!("member {} lost its disk and takes part again", member + 1);
+            let what = format!("member {} rejoined after losing its disk", member + 1);
             return self.violate(Invariant::StrangersAbstain, what);
         }
         if !self.members[member].damaged {
@@ -124,7 +124,7 @@ impl<P: SystemUnderTest> Checker<P> {
         let record = &mut self.members[member];
         if applied < record.snapshot {
             let what =
-                format!("member {} had a newer snapshot durable than the one of {} that it has now", member + 1, found.applied);
+                format!("member {} recovered the snapshot at {}, but a newer one was durable", member + 1, found.applied);
             return self.violate(Invariant::NothingGoesBack, what);
         }
         let synced = record.log.len() as u64;
@@ -153,7 +153,7 @@ impl<P: SystemUnderTest> Checker<P> {
         let kept = kept && found.current >= synced.current;
         let kept = kept && (synced.committed..=self.committed.len() as u64).contains(&found.committed);
         if !kept || !made {
-            let what = format!("member {} had synced {synced:?} and found {found:?}", member + 1);
+            let what = format!("member {} had synced {synced:?} but recovered {found:?}", member + 1);
             self.violate(Invariant::NothingGoesBack, what);
         }
     }
@@ -173,7 +173,7 @@ impl<P: SystemUnderTest> Checker<P> {
                 let known = self.histories.entry(position);
                 let here = self.histories.place(position) == Some(log.len() as u64 + 1);
                 let Some(logged) = known.filter(|_| here) else {
-                    let what = format!("member {} found {position} in its log, which nobody ever wrote there", member + 1);
+                    let what = format!("member {} recovered entry {position}, which was never appended at that point in the log", member + 1);
                     return self.violate(Invariant::LogMatching, what);
                 };
                 log.push(logged);
@@ -182,7 +182,7 @@ impl<P: SystemUnderTest> Checker<P> {
         let record = &self.members[member];
         let synced = record.synced as usize;
         if log.len() < synced || synced > 0 && log[synced - 1] != record.log[synced - 1] {
-            let what = format!("member {} had synced {synced} entries of its log, and found one up to {last}", member + 1);
+            let what = format!("member {} had synced {synced} entries, but recovered a log ending at {last}", member + 1);
             return self.violate(Invariant::SyncedBeforeSaid, what);
         }
         self.members[member].log = log;

@@ -1,4 +1,4 @@
-//! 4 and 5: logs that are equal at one place are equal before it, and a leader only appends.
+//! Invariants 4 and 5: Log Matching and Leader Append-Only.
 
 use crate::checker::{Checker, PendingPersist};
 use crate::history::{EntryRecord, prefix_hash};
@@ -28,17 +28,17 @@ impl<P: SystemUnderTest> Checker<P> {
         let mut last = *after;
         let chained = entries.iter().all(|entry| P::follows(std::mem::replace(&mut last, entry.position), entry.position));
         let Some(place) = held.filter(|_| chained) else {
-            let what = format!("member {} put entries after {after}, which it does not hold", member + 1);
+            let what = format!("member {} appended after {after}, which is not in its log", member + 1);
             self.violate(Invariant::LogMatching, what);
             return end;
         };
         if place < end {
             if leads {
-                let what = format!("leader {} cut its log of {end} entries after {after}", member + 1);
+                let what = format!("leader {} truncated its log of {end} entries after {after}", member + 1);
                 self.violate(Invariant::LeaderAppendOnly, what);
             }
             if place < commit {
-                let what = format!("member {} cut its log after {after}, but knows more to be committed", member + 1);
+                let what = format!("member {} truncated committed entries after {after}", member + 1);
                 self.violate(Invariant::StateMachineSafety, what);
             }
             self.members[member].truncate(place);
@@ -50,7 +50,7 @@ impl<P: SystemUnderTest> Checker<P> {
             let place = self.members[member].log.len() as u64 + 1;
             if self.histories.record(place, before, logged).is_err() {
                 let what =
-                    format!("the log of member {} up to {} is not what another's was up to there", member + 1, entry.position);
+                    format!("log of member {} up to {} differs from another log with that position", member + 1, entry.position);
                 self.violate(Invariant::LogMatching, what);
             }
             before = (logged.position, logged.prefix_hash);
@@ -59,21 +59,21 @@ impl<P: SystemUnderTest> Checker<P> {
         self.members[member].log.len() as u64
     }
 
-    /// Entries that a member reads from its disk must be those that it wrote.
+    /// Checks that entries read from disk match those written.
     pub(crate) fn check_fetched(&mut self, member: usize, entries: &[Entry]) {
         let wrong = entries.iter().find(|entry| {
             let known = self.histories.hash_before(entry.position).zip(self.histories.entry(entry.position));
             known.is_none_or(|(before, logged)| prefix_hash(before, entry) != logged.prefix_hash)
         });
         if let Some(entry) = wrong {
-            let what = format!("member {} read {} from its log, and it is not what was written", member + 1, entry.position);
+            let what = format!("member {} read entry {} with contents other than those written", member + 1, entry.position);
             self.violate(Invariant::LogMatching, what);
         }
     }
 }
 
 impl<P: SystemUnderTest> crate::checker::MemberRecord<P> {
-    /// Truncates the log after `place`. Pending writes after it are void.
+    /// Truncates the log, including pending writes, after `ordinal`.
     pub(crate) fn truncate(&mut self, place: u64) {
         self.log.truncate(place as usize);
         self.synced = self.synced.min(place);

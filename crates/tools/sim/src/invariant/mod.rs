@@ -1,6 +1,6 @@
-//! The invariants. They are checked after every step against the checker's record, with one file for each invariant or group.
+//! The invariants, checked after every step. Each file covers one invariant or a related group.
 //!
-//! The numbers are those of the list in docs/VERIFICATION.md.
+//! The numbering follows docs/VERIFICATION.md.
 
 mod commit;
 pub(crate) mod durable;
@@ -11,61 +11,61 @@ mod snapshot;
 use consensus::Instant;
 use std::fmt;
 
-/// What must always be true.
+/// A property that must hold in every run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Invariant {
     /// Each term has at most one leader, ever (§5.2: Election Safety).
     OneLeaderATerm,
-    /// A member votes once a term, also across restarts. The vote is on the disk before the answer leaves (§5.2, §5.4.1).
+    /// A member votes at most once per term, even across restarts, and persists the vote before responding (§5.2, §5.4.1).
     OneVoteATerm,
-    /// Term, commit index and applied index never go back, nor does a promise after a restart.
+    /// Term, commit index and applied index never decrease, and the hard state does not regress on restart.
     NothingGoesBack,
-    /// Logs with the same index and term are equal up to there (§5.3: Log Matching).
+    /// Logs that contain an entry with the same index and term are identical up to that entry (§5.3: Log Matching).
     LogMatching,
     /// A leader only appends (§5.3: Leader Append-Only).
     LeaderAppendOnly,
     /// A new leader holds every committed entry (§5.4: Leader Completeness).
     LeaderCompleteness,
-    /// All members apply the same entry at an index, once and in order, also across restarts (§5.4.3: State Machine Safety).
+    /// All members apply the same entry at each index, once and in order, even across restarts (§5.4.3: State Machine Safety).
     StateMachineSafety,
-    /// A committed entry is synced on a quorum. No answer leaves before the sync that it depends on.
+    /// A committed entry is synced on a quorum. No response is sent before the sync that it depends on.
     SyncedBeforeSaid,
-    /// Only entries of the leader's own term are committed by counting (§5.4.2).
+    /// A leader commits by counting replicas only for entries of its current term (§5.4.2).
     OwnTermByCounting,
-    /// What a client was told remains true after any fault that the protocol must survive.
+    /// A result reported to a client survives every fault that the protocol must tolerate.
     AnswersSurvive,
-    /// A linearizable read returns at least what was committed in the cluster when it arrived. Its context is unique for each
-    /// attempt.
+    /// A linearizable read reflects everything committed before it arrived. Each attempt uses a unique context.
     ReadsAreFresh,
     /// While a member serves lease reads in a term, no later term has a leader.
     LeaseHasOneLeader,
-    /// Two configurations by which members can decide at the same time share a member in any two quorums.
+    /// Any two quorums of concurrently active configurations intersect.
     ConfigurationsOverlap,
-    /// Learners never stand for election, but answer when they are asked for a vote.
+    /// Learners never campaign, but do respond to vote requests.
     LearnersAnswer,
     /// A member that cannot reach a quorum, or whose log is behind, raises no other member's term.
     NoNeedlessTerms,
-    /// A leader steps down at its first step more than an election timeout after it last heard from a quorum.
+    /// A leader steps down at its first step after more than an election timeout without contact with a quorum.
     LeaderHearsQuorum,
-    /// A snapshot never replaces newer state. It is installed completely or not at all.
+    /// A snapshot is installed atomically and never replaces newer state.
     SnapshotsAreWhole,
-    /// A follower's match index is below its next index and within the leader's log. It never goes back in a term.
+    /// A follower's match index is below its next index, within the leader's log, and monotonic within a term.
     ProgressIsSound,
     /// No crash, no unbounded queue, and no message to the sender itself or to an unknown member.
     NoCrash,
     /// No proposal is applied twice.
     AppliedOnce,
-    /// A wiped or damaged member does not vote and is not counted until a leader has confirmed a commit index to it.
+    /// A wiped or corrupt member neither votes nor counts toward a quorum until a leader has confirmed a commit index to it.
     StrangersAbstain,
-    /// Each operation takes effect at one moment between its call and its answer.
+    /// Each operation takes effect atomically between its invocation and its response.
     Linearizability,
     /// A client never reads older data than before, whichever server it uses (ZooKeeper: sequential consistency).
     ReadsNeverGoBack,
-    /// The writes of a connection are applied in order and without gaps, and none is rejected for load (ZooKeeper: FIFO client order).
+    /// A connection's writes are applied in order and without gaps, and none is rejected due to overload (ZooKeeper: FIFO client
+    /// order).
     WritesKeepOrder,
-    /// A read shows a node as it was at the zxid that its answer names: not older, and not newer (ZooKeeper).
+    /// A read returns the state of the node at exactly the zxid in its reply (ZooKeeper).
     ReadsMatchTheirZxid,
-    /// A client gets the event of its watch before any answer that shows the change (ZooKeeper).
+    /// A client receives a watch event before any reply that reflects the change (ZooKeeper).
     WatchesComeFirst,
     /// A session does not expire if its client has reached the leader within the session timeout (ZooKeeper).
     SessionsEndOnTime,
@@ -74,38 +74,38 @@ pub enum Invariant {
     EpochsAreDurable,
     /// After DIFF, TRUNC or SNAP the learner's history is a prefix of the leader's (Zab).
     HistoryIsPrefix,
-    /// Every message is legal in the state of its sender. ACK, COMMIT and PROPOSAL come in the order of zxids (Zab).
+    /// Every message is legal in its sender's state. ACK, COMMIT and PROPOSAL are sent in zxid order (Zab).
     MessagesAreLegal,
     /// A primary proposes only after it has applied the whole initial history of its epoch (Zab).
     PrimaryIntegrity,
-    /// Watch events come in the order of revisions (etcd: Ordered).
+    /// Watch events are delivered in revision order (etcd: Ordered).
     WatchesAreOrdered,
-    /// No event comes twice, not even over several streams (etcd: Unique, Resumable).
+    /// No event is delivered twice, even across streams (etcd: Unique, Resumable).
     WatchesAreUnique,
-    /// No event is missing between the first revision wanted and the last one reported, and in the end none is missing at all
-    /// (etcd: Reliable).
+    /// No event is missing between the start revision and the last reported revision, and all are eventually delivered (etcd:
+    /// Reliable).
     WatchesAreReliable,
-    /// The events of one revision come together (etcd: Atomic).
+    /// The events of one revision are delivered together (etcd: Atomic).
     WatchesAreAtomic,
     /// A watcher that is notified of a revision has received all events up to it (etcd: Bookmarkable).
     WatchesAreBookmarked,
-    /// A watcher is notified of a compaction if and only if the compaction removed the next revision that it wants.
+    /// A watcher is notified of a compaction if and only if its next revision was compacted.
     WatchesHearOfCompaction,
-    /// A stream that requires a leader ends, or is refused, only after three election timeouts without a leader.
+    /// A require-leader stream is closed or rejected only after three election timeouts without a leader.
     WatchesOutliveLeaders,
-    /// Requests that need no values read none.
+    /// Requests that the index can serve read no values.
     IndexAnswersAlone,
-    /// No lease ends before its time to live has passed since its last answered keep-alive.
+    /// No lease expires within its TTL of the last acknowledged keep-alive.
     LeasesEndOnTime,
-    /// Only a leader ends expired leases, and only in its own term.
+    /// Only a leader revokes expired leases, and only in its own term.
     LeasesEndInTheirTerm,
     /// All keys of a lease are deleted in one revision.
     LeasesEndWhole,
-    /// A new leader continues each lease with the time that the last checkpoint left, and ends it after that.
+    /// A new leader expires each lease after the remaining TTL of its last checkpoint.
     LeasesKeepTheirTime,
-    /// The histories of an old and a new cluster are never mixed, and what a quorum once held is still on a disk.
+    /// The histories of an old and a re-bootstrapped cluster never mix, and data once stored on a quorum remains on some disk.
     HistoriesStayApart,
-    /// After the chaos a core has a stable leader, answers all requests, and agrees on the data.
+    /// After the chaos phase, the healed core has a stable leader, serves all requests, and converges.
     Liveness,
 }
 
@@ -174,13 +174,13 @@ impl fmt::Display for Invariant {
 /// An invariant that did not hold.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
-    /// The invariant.
+    /// The violated invariant.
     pub invariant: Invariant,
-    /// A description.
+    /// Human-readable description.
     pub what: String,
     /// The seed of the run.
     pub seed: u64,
-    /// The protocol steps of all members up to then.
+    /// Total protocol steps up to the violation.
     pub step: u64,
     /// The simulated time.
     pub time: Instant,

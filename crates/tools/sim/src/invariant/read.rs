@@ -1,4 +1,4 @@
-//! 11: a linearizable read returns at least what was committed in the cluster when it arrived.
+//! Invariant 11: a linearizable read reflects everything committed before it arrived.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -6,11 +6,11 @@ use crate::system_under_test::SystemUnderTest;
 use consensus::Position;
 
 impl<P: SystemUnderTest> Checker<P> {
-    /// Checks a read that arrived when `committed_before` entries were committed, and was answered from the state at `position`.
+    /// Checks a read that arrived when `committed_before` entries were committed, and was served from the state at `position`.
     pub(crate) fn check_read(&mut self, member: usize, committed_before: u64, position: Position) {
         if self.histories.place(position).is_none_or(|place| place < committed_before) {
             let what = format!(
-                "member {} answered a read from {position}; {committed_before} were committed when it arrived",
+                "member {} served a stale read at {position}: {committed_before} entries were committed when it arrived",
                 member + 1
             );
             self.violate(Invariant::ReadsAreFresh, what);

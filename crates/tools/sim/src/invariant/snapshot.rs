@@ -1,4 +1,4 @@
-//! 17: a snapshot never replaces newer state. It is installed completely or not at all.
+//! Invariant 17: a snapshot is installed atomically and never replaces newer state.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -6,21 +6,21 @@ use crate::system_under_test::SystemUnderTest;
 use consensus::Position;
 
 impl<P: SystemUnderTest> Checker<P> {
-    /// A member begins to install a snapshot.
+    /// Checks the start of a snapshot installation.
     pub(crate) fn on_install(&mut self, member: usize, position: Position) {
         let commit = self.members[member].commit;
         let committed = self.histories.place(position).filter(|&place| {
             self.committed.get((place as usize).wrapping_sub(1)).is_some_and(|logged| logged.position == position)
         });
         let Some(place) = committed else {
-            let what = format!("member {} installs a snapshot of {position}, which is not committed", member + 1);
+            let what = format!("member {} is installing a snapshot at uncommitted position {position}", member + 1);
             return self.violate(Invariant::SnapshotsAreWhole, what);
         };
         if place <= commit {
-            let what = format!("member {}, which knows more to be committed, installs a snapshot of {position}", member + 1);
+            let what = format!("member {} is installing a snapshot at {position}, which it has already committed", member + 1);
             self.violate(Invariant::SnapshotsAreWhole, what);
         }
-        // Until the snapshot is installed, the disk still holds the old log. Its entries count as far as they are committed.
+        // The old log stays on disk until the snapshot is installed. Only its committed prefix counts as synced.
         let record = &mut self.members[member];
         let both = record.log.len().min(place as usize);
         let agreed = (commit as usize..both).take_while(|&at| record.log[at] == self.committed[at]).count() as u64;
@@ -29,7 +29,7 @@ impl<P: SystemUnderTest> Checker<P> {
         record.log.extend_from_slice(&self.committed[..place as usize]);
     }
 
-    /// The snapshot is installed and durable.
+    /// Records that a snapshot is installed and durable.
     pub(crate) fn on_installed(&mut self, member: usize, position: Position) {
         let place = self.histories.place(position);
         let record = &mut self.members[member];
@@ -38,22 +38,22 @@ impl<P: SystemUnderTest> Checker<P> {
             record.snapshot = record.snapshot.max(record.applied);
             record.installs += 1;
         } else {
-            let what = format!("member {} installed a snapshot of {position}, and its machine holds another place", member + 1);
+            let what = format!("member {} installed a snapshot at {position}, but its state machine is at a different position", member + 1);
             self.violate(Invariant::SnapshotsAreWhole, what);
         }
     }
 
-    /// A state machine was restored from a snapshot.
+    /// Checks a state machine restored from a snapshot.
     pub(crate) fn restored(&mut self, member: usize, position: Position, digest: Option<u64>) {
         let place = self.histories.place(position);
         if digest.is_some_and(|digest| !self.histories.digest_agrees(position, digest)) {
-            let what = format!("the snapshot of member {} at {position} does not hold what was applied up to there", member + 1);
+            let what = format!("snapshot of member {} at {position} does not match the applied state", member + 1);
             self.violate(Invariant::SnapshotsAreWhole, what);
         }
         self.members[member].applied = place.unwrap_or(0);
     }
 
-    /// A member was told that its own snapshot is durable.
+    /// Records that a local snapshot was reported to the member as durable.
     pub(crate) fn snapshot_saved(&mut self, member: usize, position: Position) {
         let place = self.histories.place(position).unwrap_or(0);
         let record = &mut self.members[member];

@@ -1,11 +1,11 @@
-//! Draws the settings of Raft members.
+//! Generates random Raft settings.
 
 use crate::fault::Fault;
 use crate::options::{SimOptions, SwitchableMechanism};
 use consensus::{Chance, NodeId};
 use std::time::Duration;
 
-/// Faults of clocks. Lease reads rely on clocks, so seeds with lease reads have no such faults.
+/// Disabled in runs with lease reads, which rely on clocks.
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
 pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> raft::Config {
@@ -34,6 +34,6 @@ pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> raft::Config {
 }
 
 pub(super) fn supports_fault(config: &raft::Config, fault: Fault) -> bool {
-    // The operator of Raft members works beside the chaos: see `operator`.
+    // Raft membership changes are scheduled separately: see `operator`.
     fault != Fault::ServerListChange && !(config.lease_reads && CLOCK_FAULTS.contains(&fault))
 }

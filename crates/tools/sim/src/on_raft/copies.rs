@@ -1,11 +1,11 @@
-//! Which callers Raft members accept as a member.
+//! Peer identity check for incoming Raft connections.
 
 use crate::on_raft::{Raft, Stack};
 use crate::world::World;
 use consensus::AddressProbeResult;
 
 impl<S: Stack> World<Raft<S>> {
-    /// The server's rule: the process that answers at a member's address is the member.
+    /// Applies the server's rule: only the process listening at a member's address is that member.
     pub(super) fn accepts_caller(&self, at: usize, of: usize, caller: u64) -> bool {
         let home = self.home(at, of);
         #[cfg(feature = "mutants")]
@@ -15,7 +15,7 @@ impl<S: Stack> World<Raft<S>> {
         home.is(caller)
     }
 
-    /// What a new connection to a member's own address finds.
+    /// Simulates a probe from `member` to the address of `peer`.
     fn home(&self, at: usize, of: usize) -> AddressProbeResult {
         let it = &self.members[of];
         if !self.network.connects(at, of) || it.paused {

@@ -1,60 +1,53 @@
-//! What the checker needs from an input of a Raft member.
+//! Summaries of Raft inputs for the checker.
 
 use crate::registers::mix;
 use crate::world::member_index;
 use consensus::{Input, Position, ReadId};
 use raft::{Body, Message};
 
-/// What the checker needs from an input after the step has consumed it.
+/// The parts of an input that the checker needs after the step has consumed it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum InputSummary {
     /// A message from a member.
     Received {
         /// The sender's index.
         from: usize,
-        /// The term of the message.
         term: u64,
-        /// What the checker needs from the message.
         message: CheckerMessageSummary,
     },
     /// A link is connected.
     Connected {
-        /// The other member.
         peer: usize,
-        /// The other member's incarnation.
+        /// The peer's incarnation.
         incarnation: u64,
     },
     /// A client's read.
     Read(ReadId),
-    /// The state machine has applied this.
+    /// The state machine has applied up to this position.
     Applied(Position),
-    /// A snapshot has arrived completely.
+    /// A snapshot was fully received.
     SnapshotArrived(Position),
     /// A snapshot is installed.
     SnapshotInstalled(Position),
-    /// Anything else.
     Other,
 }
 
-/// What the checker needs from a message.
+/// The parts of a message that the checker needs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CheckerMessageSummary {
-    /// A candidate asks for a vote, or for a pre-vote.
+    /// A vote or pre-vote request.
     VoteRequest {
-        /// Whether it is a pre-vote.
         pre: bool,
         /// The end of the candidate's log.
         last: Position,
     },
-    /// The leader tells the receiver to start an election.
+    /// The leader instructs the receiver to campaign.
     TimeoutNow,
-    /// The answer to a heartbeat with this context.
+    /// A heartbeat response with this context.
     HeartbeatAck(ContextHash),
-    /// Anything else.
     Other,
 }
 
-/// The hash of a context.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct ContextHash(u64);
 

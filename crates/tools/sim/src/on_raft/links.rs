@@ -17,12 +17,12 @@ use std::time::Duration;
 pub(crate) struct Links {
     members: usize,
     ends: Vec<ReceivingLinkEnd>,
-    /// For each member, the births of the disks that it knows.
+    /// The data directory ids known to each member.
     pub(super) births: Vec<Births>,
     pub(super) operator: Operator,
-    /// Whether a member belongs to the other cluster now …
+    /// Whether each member now belongs to the other cluster.
     pub(super) in_other_cluster: Vec<bool>,
-    /// … and the messages that were sent to such members: sender, receiver, message.
+    /// Messages sent to the other cluster, as (sender, receiver, message).
     pub(super) sent_to_other_cluster: Vec<(usize, usize, Message)>,
 }
 
@@ -31,28 +31,26 @@ pub(crate) struct Links {
 pub(super) struct ReceivingLinkEnd {
     /// When the last message of each stream arrives. The next one must not overtake it.
     pub(super) last_arrivals: [Instant; 2],
-    /// What the receiver knows about the link.
+    /// The receiver's view of the link.
     pub(super) link: SinglePeerLinkTracker,
 }
 
-/// A link as long as it stands: the receiver's incarnation, and the generation.
+/// Identifies one connection by the receiver's incarnation and the link generation.
 pub(super) type LinkGeneration = (u64, u64);
 
-/// Messages travel on two streams that do not wait for each other, as between etcd members.
+/// Messages use two independent streams, as between etcd members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum StreamKind {
-    /// Appends.
     Appends,
-    /// Everything else.
     Others,
 }
 
-/// How a message travels.
+/// The transport used for a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Route {
     /// Over the link.
     Link(LinkGeneration),
-    /// In a request of its own, which may arrive after the link is lost, or after the receiver has restarted.
+    /// In a separate request, which may arrive after the link is lost or the receiver has restarted.
     SeparateRequest,
 }
 
@@ -61,17 +59,17 @@ pub(crate) enum Route {
 pub(crate) enum RaftWorldEvent {
     /// A message arrives.
     Deliver { from: usize, to: usize, from_incarnation: u64, route: Route, message: Message },
-    /// A member tries to connect to another.
+    /// A member dials a peer.
     Dial { at: usize, peer: usize, incarnation: u64 },
-    /// A member learns that the other one has closed the link.
+    /// A member detects that the peer has closed the link.
     Hangup { at: usize, peer: usize, incarnation: u64, peer_incarnation: u64 },
-    /// A member may have received nothing over the link for too long.
+    /// A link's idle timeout may have expired.
     LinkTimeout { at: usize, peer: usize, incarnation: u64 },
     /// The next step of a snapshot transfer.
     SnapshotTransfer(Box<SnapshotTransfer>),
-    /// The operator looks after the members.
+    /// The operator manages the membership.
     OperatorActs,
-    /// An event of the stack's own clients or servers. `at` is the member whose process must run for it, if there is one.
+    /// An event of the stack's clients or servers. `member`, if set, must be running to handle it.
     StackEvent { event: u64, at: Option<usize> },
 }
 
@@ -107,7 +105,7 @@ impl Links {
         }
     }
 
-    /// All members get new disks, with new births.
+    /// Assigns new data directory ids to all members.
     pub(super) fn replace_disks(&mut self) {
         self.births = (0..self.members).map(|member| known_births(member, 2)).collect();
     }
@@ -122,13 +120,13 @@ impl Links {
     }
 }
 
-/// What a member knows at first: the birth of its own disk, which has this number.
+/// Initially, a member knows only its own data directory id, which is derived from `disk`.
 fn known_births(member: usize, disk: u64) -> Births {
     Births::of(id(member), Birth::new(disk << 32 | id(member).0).expect("disks are numbered from 1"))
 }
 
 impl<S: Stack> World<Raft<S>> {
-    /// A process has started: it knows no links yet, and connects to all members.
+    /// Resets the links of a newly started process and dials all peers.
     pub(crate) fn begin_links(&mut self, at: usize) {
         for peer in (0..self.members.len()).filter(|&peer| peer != at) {
             self.links.end_mut(peer, at).link = SinglePeerLinkTracker::default();
@@ -136,7 +134,7 @@ impl<S: Stack> World<Raft<S>> {
         }
     }
 
-    /// The process to which this end of a link is connected.
+    /// The incarnation of the connected peer, if the link is up.
     fn connected_to(&self, at: usize, peer: usize) -> Option<u64> {
         let link = self.links.end(peer, at).link;
         link.is_up().then_some(link.incarnation())
@@ -166,18 +164,18 @@ impl<S: Stack> World<Raft<S>> {
                 let incarnation = self.members[peer].incarnation;
                 self.links.end_mut(peer, at).link.connect(incarnation);
                 self.trace
-                    .note(self.now, (at << 8 | peer << 16 | 12) as u64, || format!("m{} is linked to m{}", at + 1, peer + 1));
+                    .note(self.now, (at << 8 | peer << 16 | 12) as u64, || format!("m{} connected to m{}", at + 1, peer + 1));
                 self.step(at, Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation });
                 return;
             }
-            // The process is really down.
+            // Connection refused: the process is definitely down.
             (true, false) if link.state() == LinkState::Lost => self.lose_link(at, peer, LinkLoss::Refused),
             _ => {}
         }
         self.schedule_dial(at, peer, 100, 400);
     }
 
-    /// Both ends of a new link tell each other which births they know.
+    /// Merges the data directory ids known to both ends of a new link.
     fn exchange_births(&mut self, at: usize, peer: usize) {
         match self.links.births[at].meet(&self.links.births[peer]) {
             Ok(both) => {
@@ -185,13 +183,13 @@ impl<S: Stack> World<Raft<S>> {
                 self.links.births[at] = both;
             }
             Err(difference) => {
-                let what = format!("m{} and m{} are of one founding and part: {difference:?}", at + 1, peer + 1);
+                let what = format!("m{} and m{} were bootstrapped together but disagree on data directory ids: {difference:?}", at + 1, peer + 1);
                 self.violate(Invariant::HistoriesStayApart, what);
             }
         }
     }
 
-    /// A member's process has ended: the kernel closes its connections.
+    /// Closes the connections of an exited process, as the kernel would.
     pub(crate) fn close_links(&mut self, member: usize) {
         let late = self.plan.is_enabled(Fault::LateDelivery) && self.chance.one_in(1, 2);
         for at in (0..self.members.len()).filter(|&at| at != member) {
@@ -208,7 +206,7 @@ impl<S: Stack> World<Raft<S>> {
             return;
         }
         if !self.network.connects(at, peer) {
-            // The end of the stream cannot get through the cut path.
+            // The FIN cannot cross a blocked path.
             return self.schedule_link_timeout(at, peer);
         }
         // A new connection attempt shows whether the process is down.
@@ -217,7 +215,7 @@ impl<S: Stack> World<Raft<S>> {
         self.schedule_dial(at, peer, 1, 50);
     }
 
-    /// Nothing arrives over the link any more. Its end notices that after some time.
+    /// Schedules the detection of a link that has gone silent.
     pub(super) fn schedule_link_timeout(&mut self, at: usize, peer: usize) {
         let incarnation = self.members[at].incarnation;
         let after = self.chance.between(Duration::from_millis(800), Duration::from_secs(5));
@@ -233,7 +231,7 @@ impl<S: Stack> World<Raft<S>> {
         }
     }
 
-    /// Tells a member that its link to another one is lost.
+    /// Notifies a member that its link to `peer` is lost.
     fn lose_link(&mut self, at: usize, peer: usize, how: LinkLoss) {
         let link = &mut self.links.end_mut(peer, at).link;
         link.lose(how);
@@ -247,7 +245,7 @@ impl<S: Stack> World<Raft<S>> {
         self.step(at, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how });
     }
 
-    /// A member that was refused is replaced by a copy: the link to the original is lost until it can be reached again.
+    /// Drops the link to a peer that refused a connection and was replaced by a copy, until the original is reachable again.
     pub(super) fn give_up_link(&mut self, at: usize, peer: usize) {
         let link = self.links.end(peer, at).link;
         if matches!(link.state(), LinkState::Up | LinkState::Lost) {
@@ -258,7 +256,7 @@ impl<S: Stack> World<Raft<S>> {
         }
     }
 
-    /// Resets a connection. Messages on their way are lost in both directions.
+    /// Resets a connection. In-flight messages are lost in both directions.
     pub(crate) fn reset_link(&mut self, one: usize, other: usize) {
         for (at, peer) in [(one, other), (other, one)] {
             if self.links.end(peer, at).link.is_up() && self.members[at].process.is_some() && !self.members[at].paused {

@@ -1,4 +1,4 @@
-//! How a member stores its state machine beside the log: in snapshots, or in a data file that is flushed from time to time.
+//! State machine storage: either snapshots or a periodically flushed data file.
 
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, Position, RestoreError, Snapshot};
@@ -15,22 +15,22 @@ pub(crate) trait MachineStorage: Sized + 'static {
     /// A peer's snapshot that is synced, but not installed.
     type Sealed;
 
-    /// Opens a member's folder. `None` if it is empty and no member may be created there.
+    /// Opens a member's data directory. Returns `None` if it is empty and `may_create` is false.
     fn open(
         disk: storage::Disk,
         options: LogOptions,
         id: NodeId,
         may_create: bool,
     ) -> Result<Option<OpenedFolder<Self>>, OpenError>;
-    /// The stored machine; `None` if there is none. Called once for each process.
+    /// Loads the stored state machine, if any. Called once per process.
     fn machine(&mut self) -> Result<Option<Self::Machine>, StorageFailure>;
     /// The newest snapshot that can be sent to a peer.
     fn newest(&mut self) -> Result<Option<OutgoingSnapshot>, StorageFailure>;
     /// Writes a snapshot from a peer.
     fn receive(&mut self, from: NodeId, snapshot: Snapshot, chunks: &[Bytes]) -> Result<Self::Writing, StorageFailure>;
-    /// Syncs it.
+    /// Syncs a received snapshot.
     fn seal(writing: Self::Writing) -> Result<Self::Sealed, StorageFailure>;
-    /// Removes a snapshot that is not wanted.
+    /// Removes a rejected snapshot.
     fn discard(sealed: Self::Sealed) -> Result<(), Fault>;
     /// Installs a snapshot in place of the log and of older snapshots.
     fn install(
@@ -39,18 +39,18 @@ pub(crate) trait MachineStorage: Sized + 'static {
         sealed: Self::Sealed,
         older: usize,
     ) -> Result<(SnapshotMeta, Self::Machine), StorageFailure>;
-    /// Cuts the log up to and including an index, as far as durable data covers it.
+    /// Compacts the log up to and including `upto`, but not beyond the durable state.
     fn cut(&self, log: &mut Log, upto: u64) -> Result<(), Fault>;
 
     /// See [`crate::system_under_test::Store::write_chunk`].
     fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), Fault>;
-    /// See [`crate::system_under_test::Store::taking`].
+    /// See [`crate::system_under_test::Store::snapshot_in_progress`].
     fn taking(&self) -> Option<Position>;
     /// See [`crate::system_under_test::Store::publish`].
     fn publish(&mut self, older: usize) -> Result<(), Fault>;
 }
 
-/// An opened folder.
+/// An open data directory.
 pub(crate) struct OpenedFolder<K> {
     pub(crate) recovered: RecoveredLogMetadata,
     pub(crate) log: Log,
@@ -66,7 +66,7 @@ pub(crate) struct OutgoingSnapshot {
     pub(crate) chunks: Vec<Bytes>,
 }
 
-/// The position and the configuration of a snapshot. Without a configuration, the first one of the cluster is still valid.
+/// The position and configuration of a snapshot. If the configuration is `None`, the initial one still applies.
 pub(crate) struct SnapshotMeta {
     pub(crate) position: Position,
     pub(crate) configuration: Option<Configuration>,
@@ -78,12 +78,11 @@ impl SnapshotMeta {
     }
 }
 
-/// Why storage failed.
 #[derive(Debug)]
 pub(crate) enum StorageFailure {
-    /// The disk failed.
+    /// An I/O error.
     Disk(String),
-    /// The stored data is damaged or invalid.
+    /// The stored data is corrupt or invalid.
     Damaged(String),
     /// A peer's snapshot is invalid.
     Undecodable(RestoreError),

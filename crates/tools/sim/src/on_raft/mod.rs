@@ -1,4 +1,4 @@
-//! Tests Raft: its settings, its links, its storage and its own invariants.
+//! Raft as the system under test: settings, links, storage and invariants.
 
 mod config;
 mod copies;
@@ -43,33 +43,32 @@ use store::RaftStore;
 /// Raft with the state machine of a stack.
 pub(crate) struct Raft<S>(PhantomData<S>);
 
-/// The state machine above Raft, with its storage and its clients.
+/// The state machine on top of Raft, with its storage and clients.
 pub(crate) trait Stack: Sized + 'static {
     /// The state machine.
     type Machine: RegisterMachine;
-    /// Encodes its commands.
+    /// Codec for the state machine's commands.
     type Codec: replica::Codec<Machine = Self::Machine>;
-    /// How members store it.
+    /// Storage for the state machine.
     type MachineStorage: MachineStorage<Machine = Self::Machine>;
     /// See [`SystemUnderTest::Clients`].
     type Clients: Default;
 
     /// See [`SystemUnderTest::HAS_DATA_FILE`].
     const HAS_DATA_FILE: bool = false;
-    /// Whether the machine's list of members begins empty.
+    /// Whether the state machine's membership starts empty, so that the initial members must be registered.
     const LISTS_FOUNDERS: bool = false;
 
-    /// Creates the codec.
     fn codec() -> Self::Codec;
-    /// A machine that has applied nothing, for a member without stored data.
+    /// Creates an empty state machine for a member without stored data.
     fn empty() -> Self::Machine;
-    /// The number of the operation in an entry; 0 if it has none.
+    /// The entry's operation number, or 0 if it has none.
     fn op_of(entry: &Entry) -> u64;
     /// Prepares a restored machine for a member's process.
     fn adopt(_world: &World<Raft<Self>>, _member: usize, _machine: &mut Self::Machine) {}
     /// See [`SystemUnderTest::start_clients`].
     fn start_clients(_world: &mut World<Raft<Self>>) {}
-    /// See [`SystemUnderTest::answer_client`].
+    /// See [`SystemUnderTest::respond_to_client`].
     fn answer_client(_world: &mut World<Raft<Self>>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Raft<Self>>>) {}
     /// See [`SystemUnderTest::after_event`].
     fn after_event(_world: &mut World<Raft<Self>>, _member: usize) {}
@@ -178,7 +177,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         config.pre_vote
     }
 
-    /// Each round trip, and each read of the log, takes one window along.
+    /// Each round trip and each log read transfers one window.
     fn outruns_writers(config: &raft::Config) -> bool {
         config.inflight_bytes_max >= 1 << 20
     }
@@ -209,7 +208,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     fn check_counts(world: &World<Raft<S>>) -> SmallMap<&'static str, u64> {
         let mut counts = S::check_counts(world);
         if world.plan.newcomers > 0 {
-            counts.insert("changes of members", world.checker.borrow().protocol.changes_made());
+            counts.insert("membership changes", world.checker.borrow().protocol.changes_made());
         }
         counts
     }
@@ -259,16 +258,17 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
             configuration: configuration.clone(),
         };
         let it = &mut world.members[member];
-        // Damage at the end of a log looks like a torn write. So the operator who repairs a disk tells the member to abstain.
+        // Corruption at the end of a log looks like a torn write, so the operator who repairs the disk configures the member to
+        // abstain.
         let config = raft::Config { id: id(member), abstains: it.damaged, ..world.plan.config.clone() };
         raft::Raft::new(config, recovered, it.chance.draw(), now)
     }
 
     fn describe_start(found: &RecoveredState) -> String {
         let Promise { epoch, vote, committed, .. } = found.promise;
-        let vote = vote.map_or_else(|| "its vote not given".to_owned(), |vote| format!("its vote given to m{vote}"));
+        let vote = vote.map_or_else(|| "no vote".to_owned(), |vote| format!("voted for m{vote}"));
         format!(
-            "in term {epoch}, {vote}, knowing of {committed} committed entries, with a log from {} to {} and a snapshot of {}",
+            "in term {epoch}, {vote}, commit index {committed}, log from {} to {}, snapshot at {}",
             found.base, found.last.index, found.applied
         )
     }
@@ -420,7 +420,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn on_start(checker: &mut Checker<Raft<S>>, member: usize, found: &RecoveredState) {
         let record = &mut checker.members[member];
-        // A write says with its entries that they are committed. If they are torn off, that is forgotten.
+        // A write can carry a commit index that covers its own entries. If they are lost in a torn write, the index is clamped.
         let held = found.promise.committed.min(found.last.index);
         (record.promise.committed, record.promise_synced.committed) = (held, held);
         let protocol = &mut record.protocol;

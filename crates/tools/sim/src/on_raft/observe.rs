@@ -1,4 +1,4 @@
-//! How the checker handles a step of a Raft member.
+//! Checks each step of a Raft member.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -8,7 +8,7 @@ use consensus::{Consensus, Instant, NodeId, Output, Role};
 use raft::{Body, Decision, Message, Refusal, VoteKind};
 
 impl<S: Stack> Checker<Raft<S>> {
-    /// A member stepped, at `now` by its own clock.
+    /// Checks a step. `now` is the member's local time.
     pub(super) fn on_step(
         &mut self,
         member: usize,
@@ -54,7 +54,7 @@ impl<S: Stack> Checker<Raft<S>> {
         if let InputSummary::Received { from, term, message: CheckerMessageSummary::HeartbeatAck(context) } = input_record
             && term == self.members[member].term
         {
-            // Only now: messages that were due before this input may have used the context once more.
+            // Handle the ack last: messages that were due before this input may have reused the context.
             self.on_heartbeat_ack(member, from, context);
         }
         self.check_commit(member, raft.committed());
@@ -88,7 +88,7 @@ impl<S: Stack> Checker<Raft<S>> {
                 record.protocol.before_snapshot = None;
                 self.on_installed(member, position);
             }
-            // The other member has restarted: the leader may forget what it knew about it.
+            // The peer has restarted, so the leader may reset its progress.
             InputSummary::Connected { peer, incarnation } if record.protocol.linked_incarnations[peer] != incarnation => {
                 record.protocol.linked_incarnations[peer] = incarnation;
                 record.protocol.matched[peer] = 0;
@@ -103,7 +103,7 @@ impl<S: Stack> Checker<Raft<S>> {
 
     fn on_send(&mut self, member: usize, to: NodeId, message: &Message) {
         let Some(to) = self.member_of(to).filter(|&to| to != member) else {
-            return self.violate(Invariant::NoCrash, format!("member {} sent to itself or to a stranger ({to})", member + 1));
+            return self.violate(Invariant::NoCrash, format!("member {} sent a message to itself or to an unknown member ({to})", member + 1));
         };
         let takes_part = matches!(
             message.body,
@@ -115,7 +115,7 @@ impl<S: Stack> Checker<Raft<S>> {
         if takes_part && self.members[member].damaged {
             self.violate(
                 Invariant::StrangersAbstain,
-                format!("member {} lost what it had synced, and takes part in a vote", member + 1),
+                format!("member {} took part in an election after losing synced data", member + 1),
             );
         }
         match &message.body {
@@ -139,7 +139,7 @@ impl<S: Stack> Checker<Raft<S>> {
         let before = (record.term, record.role);
         (record.term, record.role) = (term, role);
         if term < before.0 {
-            let what = format!("member {} went back from term {} to {term}", member + 1, before.0);
+            let what = format!("term of member {} regressed from {} to {term}", member + 1, before.0);
             self.violate(Invariant::NothingGoesBack, what);
         }
         if role == Role::Leader && before != (term, Role::Leader) {

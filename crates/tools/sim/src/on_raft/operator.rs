@@ -1,11 +1,11 @@
-//! The operator of a cluster whose members change: adds, promotes, removes and replaces them while everything else goes wrong.
+//! A simulated operator that adds, promotes, removes and replaces members during the chaos phase.
 //!
 //! ```text
-//!   Add ──▶ in force: the new member starts, with nothing ──▶ it has caught up: Promote ──▶ Remove ──▶ switched off
+//!   Add ──▶ committed: the new member starts empty ──▶ caught up: Promote ──▶ Remove ──▶ decommissioned
 //! ```
 //!
-//! Operators break no cluster. Those that keep their data and run are always a quorum of every configuration by which members may decide. A member
-//! that was removed goes on until the others are sure to need it no more, whether it has heard of that or not.
+//! The operator never causes quorum loss: running members with intact data form a quorum of every configuration that may be
+//! active. A removed member keeps running until it is certainly no longer needed, whether or not it has learned of its removal.
 
 use crate::fault::Fault;
 use crate::invariant::Invariant;
@@ -23,32 +23,31 @@ use consensus::{Chance, Configuration, NodeId, Position};
 use replica::{Event, RequestToken};
 use std::time::Duration;
 
-/// So many members join at most.
+/// Maximum number of members added in a run.
 const NEWCOMERS: usize = 12;
-/// So many changes of voters may be under way at once.
+/// Maximum number of pending voter changes.
 const OPEN_MAX: usize = 2;
-/// A learner may be promoted once it has this share of the log, as with etcd.
+/// Percentage of the log that a learner needs for promotion, as in etcd.
 const READY_PERCENT: u64 = 90;
-/// In a healed cluster all changes must come into force within so many election timeouts.
+/// Maximum time, in election timeouts, for a healed cluster to complete all changes.
 const SETTLED_WITHIN: u32 = 200;
-/// After that the faults go on for so long.
+/// Duration of the additional chaos phase after the membership has settled.
 const DISORDER: Duration = Duration::from_secs(5);
 
-/// What the operator remembers.
 #[derive(Debug)]
 pub(crate) struct Operator {
     chance: Chance,
-    /// The scale of the time between two changes.
+    /// Typical interval between changes.
     interval: Duration,
-    /// Changes of voters that were asked for. They are asked for again until they are in force.
+    /// Proposed voter changes, retried until they take effect.
     open: Vec<MemberChange>,
-    /// Founders that the state machines do not list yet, each with the number of the last request for that.
+    /// Initial members not yet registered in the state machine, each with the operation number of the last attempt.
     unlisted: Vec<(NodeId, u64)>,
-    /// It changes nothing more.
+    /// Set once the operator stops making changes.
     is_done: bool,
 }
 
-/// How many members may join in a run. None in most seeds, and where the cluster is to be created anew.
+/// Maximum number of members that may join in this run. Zero for most seeds, including those that re-bootstrap the cluster.
 pub(super) fn newcomers(options: &SimOptions) -> usize {
     let drawn = !recreated_cluster::is_drawn(options.seed) && Chance::new(options.seed ^ 0x3e3b_e125).one_in(1, 2);
     let wanted = options.member_changes.unwrap_or(drawn);
@@ -87,7 +86,8 @@ impl<S: Stack> World<Raft<S>> {
         }
     }
 
-    /// Enters the founders into the machines' list. Until all are there it is not in force. Whether they are.
+    /// Registers the initial members in the state machine, whose membership takes effect only once it has all of them. Returns
+    /// true when done.
     fn list_founders(&mut self) -> bool {
         let mut unlisted = std::mem::take(&mut self.links.operator.unlisted);
         unlisted.retain(|&(_, op)| self.checker.borrow().committed_at(op).is_none());
@@ -98,7 +98,7 @@ impl<S: Stack> World<Raft<S>> {
         self.links.operator.unlisted.is_empty()
     }
 
-    /// Starts members that were added, and switches off those that are needed no more.
+    /// Starts added members and decommissions those that are no longer needed.
     fn follow_changes(&mut self) {
         let live = self.live_configurations();
         let newest = self.checker.borrow().protocol.newest().clone();
@@ -118,7 +118,7 @@ impl<S: Stack> World<Raft<S>> {
     }
 
     fn switch_off(&mut self, member: usize) {
-        self.trace.note(self.now, 28, || TraceLine::Fault(format!("m{} was removed and is switched off", member + 1)));
+        self.trace.note(self.now, 28, || TraceLine::Fault(format!("m{} was removed and is decommissioned", member + 1)));
         let it = &mut self.members[member];
         (it.switched_off, it.restart_policy) = (true, RestartPolicy::StayDown);
         if it.process.is_some() {
@@ -126,8 +126,8 @@ impl<S: Stack> World<Raft<S>> {
         }
     }
 
-    /// The configurations by which members may decide now or soon. Who holds a change in its log knows that the one before it is committed. So
-    /// that one counts until all know of the last, and no earlier one does.
+    /// The configurations that may be active now or soon. A member with a change in its log knows that the preceding change is
+    /// committed, so the previous configuration stays live until all members know of the latest, but older ones do not.
     fn live_configurations(&self) -> Vec<Configuration> {
         let checker = self.checker.borrow();
         let mut live = vec![checker.protocol.newest().clone()];
@@ -141,7 +141,7 @@ impl<S: Stack> World<Raft<S>> {
         live
     }
 
-    /// Whether all voters that keep their data have it on disk that the last change is committed.
+    /// Whether every intact voter has durably recorded that the last change is committed.
     fn is_settled(&self) -> bool {
         let checker = self.checker.borrow();
         let changed_at = checker.protocol.changed_at();
@@ -153,12 +153,12 @@ impl<S: Stack> World<Raft<S>> {
         )
     }
 
-    /// Whether a member keeps its data, and runs or will be started again.
+    /// Whether a member's data is intact and its process is running or will restart.
     fn is_sound(&self, member: usize) -> bool {
         self.members[member].is_healthy() && !self.damaged_members.contains(&member)
     }
 
-    /// Whether sound members, without `lost`, are a quorum of each of these.
+    /// Whether the intact members, excluding `lost`, form a quorum of each configuration.
     fn can_decide(&self, configurations: &[Configuration], lost: Option<usize>) -> bool {
         let stays = |id: NodeId| Some(member_index(id)) != lost && self.is_sound(member_index(id));
         configurations.iter().all(|configuration| configuration.is_quorum(stays))
@@ -174,7 +174,7 @@ impl<S: Stack> World<Raft<S>> {
         let open = self.links.operator.open.len() as u64;
         let chance = &mut self.links.operator.chance;
         if open > 0 && (open >= OPEN_MAX as u64 || chance.one_in(1, 2)) {
-            // Nobody may have heard of it.
+            // Retry: the proposal may have been lost.
             return Some(self.links.operator.open[chance.below(open) as usize]);
         }
         let lost = newest.members().find(|&member| !self.is_sound(member_index(member)));
@@ -209,7 +209,7 @@ impl<S: Stack> World<Raft<S>> {
         self.is_sound(learner) && checker.members[learner].synced * 100 >= checker.committed.len() as u64 * READY_PERCENT
     }
 
-    /// A new member with an id that nobody had. It starts once it is in the configuration.
+    /// Creates a member with a fresh id, which starts once it is in the configuration.
     fn invite(&mut self) -> Option<MemberChange> {
         if self.members.len() >= self.plan.members_max() {
             return None;
@@ -224,7 +224,7 @@ impl<S: Stack> World<Raft<S>> {
         Some(MemberChange::Add(id(newcomer)))
     }
 
-    /// Asks some member for a change. Returns the number of the request; 0 if nobody could be asked.
+    /// Proposes a change through a random member. Returns the operation number, or 0 if no member is available.
     fn propose_change(&mut self, change: MemberChange) -> u64 {
         let asked: Vec<usize> =
             (0..self.members.len()).filter(|&it| self.members[it].process.is_some() && !self.members[it].paused).collect();
@@ -239,14 +239,14 @@ impl<S: Stack> World<Raft<S>> {
         self.checker.borrow_mut().protocol.changes.insert(op, change);
         let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
-        self.fault(Fault::ServerListChange, || format!("{change}, as m{} is told (operation {op})", member + 1));
+        self.fault(Fault::ServerListChange, || format!("{change}, proposed through m{} (operation {op})", member + 1));
         let command = Command { op, key: 0, change: Change::Members(change), padding: 0, at: Position::ZERO };
         self.feed(member, Event::Requests(vec![(token, S::Machine::request(member, command))]));
         op
     }
 
-    /// After the chaos: heals everybody until all changes are in force and known, then lets other faults go on for a while. So the liveness check
-    /// knows of whom it needs a quorum. False if an invariant was violated.
+    /// Fixes the membership for the liveness check: heals all members until every change is committed and known, then briefly
+    /// resumes the other faults. Returns false if an invariant was violated.
     pub(super) fn settle_members(&mut self) -> bool {
         if self.plan.newcomers == 0 {
             return true;
@@ -262,17 +262,17 @@ impl<S: Stack> World<Raft<S>> {
             if self.links.operator.open.is_empty() && self.is_settled() {
                 break;
             }
-            // Clients who write without end may keep a member from ever catching up.
+            // Continuous writes may prevent a member from ever catching up.
             self.clients_stopped |= round == SETTLED_WITHIN / 10;
             if round == SETTLED_WITHIN {
-                let what = format!("a healed cluster did not change its members: {:?}", self.links.operator.open);
+                let what = format!("healed cluster did not complete its membership changes: {:?}", self.links.operator.open);
                 self.violate(Invariant::Liveness, what);
                 return false;
             }
             if let Some(&change) = self.links.operator.open.first() {
                 self.propose_change(change);
             }
-            // What is committed is written down with the next entry.
+            // The commit index is persisted only with the next entry.
             if let Some(leader) = self.leader() {
                 let call = self.workload.write_for_nobody(self.now);
                 self.call(leader, vec![call]);

@@ -1,4 +1,4 @@
-//! What the checker records for Raft only.
+//! Raft-specific checker state.
 
 use crate::history::EntryRecord;
 use crate::member_change::MemberChange;
@@ -9,21 +9,21 @@ use consensus::{Configuration, Instant, NodeId, Position};
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-/// The record of the cluster.
+/// Cluster-wide state.
 #[derive(Debug)]
 pub(crate) struct RaftCheckerState {
     pub(super) settings: SettingsForInvariants,
-    /// What each operation that changes the members asks for.
+    /// Membership changes by operation number.
     pub(super) changes: HashMap<u64, MemberChange>,
-    /// The configurations in force, each from a place of the log on. The first one is that of the plan, from 0 on.
+    /// Each configuration with the ordinal at which it takes effect. The first is the plan's, at 0.
     configurations: Vec<(u64, Configuration)>,
-    /// For each election that was won: its term, and how many entries were committed then.
+    /// The term and the number of committed entries at each successful election.
     pub(super) elections: Vec<(u64, usize)>,
     /// (term, voter): the candidate, and whether the vote is synced.
     pub(super) votes: HashMap<(u64, usize), (NodeId, bool)>,
-    /// (term, candidate): the members that granted a pre-vote, one bit each.
+    /// Bitmap of the members that granted a pre-vote, by (term, candidate).
     pub(super) pre_votes: HashMap<(u64, usize), u64>,
-    /// (member, context) of each request for the commit index: the member's incarnation.
+    /// The incarnation that sent each read index request, by (member, context).
     pub(super) contexts: HashMap<(usize, ContextHash), u64>,
     /// The contexts of all heartbeat rounds, finished or not.
     pub(super) rounds: HashSet<ContextHash>,
@@ -41,37 +41,37 @@ pub(crate) struct SettingsForInvariants {
     pub(super) heartbeat_interval: Duration,
 }
 
-/// The record of a member.
+/// Per-member state.
 #[derive(Debug)]
 pub(crate) struct RaftMemberCheckerState {
-    /// The place up to which its protocol was told what the state machine has applied.
+    /// Highest applied ordinal reported to the protocol.
     pub(super) told_applied: u64,
-    /// The term that it led when this step began; 0 if none.
+    /// The member's term if it was leader at the start of this step, otherwise 0.
     pub(super) leads: u64,
-    /// The terms of its votes that are not synced yet.
+    /// Terms with an unsynced vote.
     pub(super) open_votes: Vec<u64>,
-    /// As a leader: when it last received something from each member in this term, by its own clock.
+    /// Leader only: local time of the last message from each member in this term.
     pub(super) last_heard: Vec<Instant>,
-    /// As a leader: it need not step down before this time.
+    /// Leader only: earliest time at which it may have to step down.
     pub(super) quorum_valid_until: Instant,
-    /// When it last took a step, by its own clock, and when it last did so after a pause.
+    /// Local times of the last step and of the last resumption from a pause.
     pub(super) last_step: Instant,
     pub(super) resumed_at: Instant,
-    /// As a leader: the context of the current heartbeat round, and the members that have answered, one bit each.
+    /// Leader only: the context of the current heartbeat round, and a bitmap of acks.
     pub(super) round: Option<(ContextHash, u64)>,
-    /// As a leader: the match index of each member.
+    /// Leader only: the match index of each member.
     pub(super) matched: Vec<u64>,
-    /// The incarnation of each member to which it is linked.
+    /// The incarnation of each connected peer.
     pub(super) linked_incarnations: Vec<u64>,
-    /// For each member: the last incarnation that was reported as ended, and the last one from which a message arrived.
+    /// Per peer: the last incarnation reported as exited, and the last from which a message was received.
     pub(super) ended_incarnations: Vec<u64>,
     pub(super) heard_incarnations: Vec<u64>,
-    /// While a snapshot is being installed: the end of the log before it. Until then the member votes by that position, and has
-    /// acknowledged no more.
+    /// The last log position before the snapshot being installed. Until the install completes, the member votes with this
+    /// position and has acknowledged nothing beyond it.
     pub(super) before_snapshot: Option<Position>,
-    /// The last term in which a leader told it to start an election.
+    /// Term of the last TimeoutNow received.
     pub(super) transfer_term: u64,
-    /// For each candidate: the term and the end of its log in its last vote request, and the same for its last pre-vote request.
+    /// Per candidate: (term, last log position) of its latest vote request and of its latest pre-vote request.
     pub(super) vote_requests: Vec<[(u64, Position); 2]>,
 }
 
@@ -101,7 +101,7 @@ impl RaftCheckerState {
 }
 
 impl RaftCheckerState {
-    /// An entry is committed: it may change the members.
+    /// Applies the membership change in a committed entry, if any.
     pub(super) fn on_committed(&mut self, place: u64, logged: EntryRecord) {
         if let Some(change) = self.changes.get(&logged.op) {
             let after = change.applied_to(self.newest());
@@ -109,40 +109,40 @@ impl RaftCheckerState {
         }
     }
 
-    /// The configuration that counts for a member that has applied everything up to `place`.
+    /// The active configuration after applying up to `ordinal`.
     pub(super) fn configuration_at(&self, place: u64) -> &Configuration {
         let later = self.configurations.partition_point(|&(from, _)| from <= place);
         &self.configurations[later - 1].1
     }
 
-    /// The one before that; the first one has none before it.
+    /// The predecessor of the configuration at `ordinal`, or the initial one if it has none.
     pub(super) fn configuration_before(&self, place: u64) -> &Configuration {
         let later = self.configurations.partition_point(|&(from, _)| from <= place);
         &self.configurations[later.saturating_sub(2)].1
     }
 
-    /// The place of the first change after `place` that makes a difference.
+    /// The ordinal of the first effective change after `ordinal`.
     pub(super) fn next_change(&self, place: u64) -> Option<u64> {
         let present = self.configuration_at(place);
         self.configurations.iter().find(|(from, configuration)| *from > place && configuration != present).map(|&(from, _)| from)
     }
 
-    /// The configuration after all committed changes, …
+    /// The configuration after all committed changes.
     pub(super) fn newest(&self) -> &Configuration {
         &self.configurations[self.configurations.len() - 1].1
     }
 
-    /// … the one before it, …
+    /// The configuration before the last committed change.
     pub(super) fn last_but_one(&self) -> Option<&Configuration> {
         self.configurations.iter().rev().nth(1).map(|(_, configuration)| configuration)
     }
 
-    /// … how many there were, …
+    /// Number of committed changes.
     pub(super) fn changes_made(&self) -> u64 {
         self.configurations.len() as u64 - 1
     }
 
-    /// … and the place of the last one.
+    /// The ordinal of the last committed change.
     pub(super) fn changed_at(&self) -> u64 {
         self.configurations[self.configurations.len() - 1].0
     }

@@ -1,9 +1,8 @@
-//! The disks of a quorum are replaced at once, and a new cluster is created on them.
+//! Replaces the disks of a quorum at once, and bootstraps a new cluster on them.
 //!
-//! The members that kept their disks continue in the old cluster. The others form the new cluster, which is a second world with
-//! its own clients and faults. Both share one network. A member accepts messages from the other cluster only if the births of the
-//! disks allow it ([`consensus::Births`]), and they never may: the two histories must not mix, and the old one must stay on the
-//! disks that have it.
+//! Members that kept their disks remain in the old cluster. The new cluster is a second `World` on the same network, with
+//! separate clients and faults. The data directory ids ([`consensus::DirIds`]) must make every member reject messages from the
+//! other cluster: the two histories must not mix, and the old one must survive on the remaining disks.
 
 use crate::fault::Fault;
 use crate::history::EntryRecord;
@@ -17,20 +16,20 @@ use crate::world::{Phase, SimEvent, World, id};
 use consensus::Chance;
 use std::time::Duration;
 
-/// Both clusters run together for so long, in turns of `TIME_STEP`.
+/// Time for which both clusters run, interleaved in slices of `TIME_STEP`.
 const TIME_TOGETHER: Duration = Duration::from_secs(15);
 const TIME_STEP: Duration = Duration::from_millis(5);
 
-/// Which disks are replaced, and what the others hold.
+/// The replaced disks, and the data that must survive.
 struct QuorumLoss {
     lost: Vec<usize>,
-    /// A member that keeps its disk and has synced all committed entries …
+    /// A member that keeps its disk and has synced all committed entries.
     keeper: usize,
-    /// … with the number of these entries, and the last one.
+    /// The number of committed entries, and the last of them.
     committed: (u64, EntryRecord),
 }
 
-/// Whether this is to happen in a seed. `Some(true)`: in the midst of the chaos.
+/// Decides whether to re-bootstrap. `Some(true)` means during the chaos phase.
 fn draw(chance: &mut Chance) -> Option<bool> {
     let in_chaos = chance.one_in(1, 2);
     chance.one_in(1, 3).then_some(in_chaos)
@@ -40,14 +39,14 @@ fn chance(seed: u64) -> Chance {
     Chance::new(seed ^ 0x000f_0a11_de4d)
 }
 
-/// Whether this is to happen in a seed.
+/// Whether `seed` selects a re-bootstrap.
 pub(super) fn is_drawn(seed: u64) -> bool {
     draw(&mut chance(seed)).is_some()
 }
 
 impl<S: Stack> World<Raft<S>> {
-    /// Creates the second cluster in some seeds, either at the end of the chaos or after the liveness check. The events before
-    /// that do not change. Returns whether it did.
+    /// For some seeds, creates the second cluster at the end of the chaos phase or after the liveness check. Earlier events are
+    /// unaffected. Returns true if the cluster was created.
     pub(super) fn recreate_cluster(&mut self, options: &SimOptions) -> bool {
         let mut chance = chance(options.seed);
         let in_chaos = self.phase == Phase::Chaos;
@@ -71,9 +70,9 @@ impl<S: Stack> World<Raft<S>> {
             self.workload.check(&mut self.checker.borrow_mut(), other_operations);
         }
         self.check_kept(&loss);
-        self.trace.note(self.now, other.trace.hash(), || format!("the cluster that was founded anew:\n{}", other.trace.take()));
+        self.trace.note(self.now, other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
         if let Some(violation) = other.violation() {
-            self.violate(violation.invariant, format!("in the cluster that was founded anew: {}", violation.what));
+            self.violate(violation.invariant, format!("in the re-bootstrapped cluster: {}", violation.what));
         }
         true
     }
@@ -93,7 +92,7 @@ impl<S: Stack> World<Raft<S>> {
             return None;
         }
         lost.truncate(majority);
-        // A member that does not know the birth of another disk cannot notice that the disk is new.
+        // A member can detect a replaced disk only if it knew the old data directory id.
         let knows_lost = |member: usize| lost.iter().all(|&lost| self.links.births[member].get(id(lost)).is_some());
         (0..self.members.len()).filter(|member| !lost.contains(member)).all(knows_lost).then_some(QuorumLoss {
             lost,
@@ -102,7 +101,7 @@ impl<S: Stack> World<Raft<S>> {
         })
     }
 
-    /// Replaces the disks, and lets all faults go on. Returns the world of the new cluster.
+    /// Replaces the disks and resumes fault injection. Returns the new cluster's world.
     fn replace_disks(&mut self, loss: &QuorumLoss, options: &SimOptions, seed: u64) -> World<Raft<S>> {
         let mut other = World::<Raft<S>>::new(&SimOptions { seed, member_changes: Some(false), ..options.clone() });
         if self.plan.new_disk_gets_new_birth() {
@@ -112,7 +111,7 @@ impl<S: Stack> World<Raft<S>> {
         self.phase = Phase::Chaos;
         for member in 0..self.members.len() {
             if loss.lost.contains(&member) {
-                self.fault(Fault::ClusterRecreated, || format!("m{} has a new disk, and founds the cluster anew", member + 1));
+                self.fault(Fault::ClusterRecreated, || format!("m{} bootstraps a new cluster on an empty disk", member + 1));
                 self.members[member].restart_policy = RestartPolicy::StayDown;
                 self.crash(member, true);
                 self.members[member].disk.wipe();
@@ -137,7 +136,7 @@ impl<S: Stack> World<Raft<S>> {
         other
     }
 
-    /// Checks that the entries that a quorum once held are still on a disk.
+    /// Checks that the old cluster's committed entries are still on disk.
     fn check_kept(&mut self, loss: &QuorumLoss) {
         let &QuorumLoss { keeper, committed: (count, last), .. } = loss;
         if self.violation().is_some() {
@@ -149,7 +148,7 @@ impl<S: Stack> World<Raft<S>> {
         self.start(keeper);
         let kept = self.checker.borrow().members[keeper].has_synced(count, last);
         if !kept {
-            let what = format!("m{} held all {count} committed entries, and does no more", keeper + 1);
+            let what = format!("m{} no longer has all {count} committed entries", keeper + 1);
             self.violate(Invariant::HistoriesStayApart, what);
         }
     }
@@ -161,7 +160,7 @@ fn check_misdirected<S: Stack>(from: &mut World<Raft<S>>, to: &mut World<Raft<S>
         let listens = to.members[receiver].process.is_some();
         if listens && to.links.births[receiver].meet(&from.links.births[sender]).is_ok() {
             let what =
-                format!("m{} takes from another history, of m{}: {}", receiver + 1, sender + 1, describe_message(&message));
+                format!("m{} accepted a message from m{} of the other cluster: {}", receiver + 1, sender + 1, describe_message(&message));
             to.violate(Invariant::HistoriesStayApart, what);
         }
     }

@@ -51,8 +51,8 @@ impl<S: Stack> World<Raft<S>> {
         }
     }
 
-    /// Sometimes delays a forwarded proposal or an answer, so that leadership may have changed meanwhile, and perhaps changed
-    /// back. An answer may even reach a process that never asked. Returns the delay and the route.
+    /// Occasionally delays a forwarded proposal or a response long enough for leadership to change, and possibly change back. A
+    /// response may even reach a later incarnation than the requester. Returns the delay and the route.
     fn draw_late_delivery(&mut self, message: &Message, link: Route) -> Option<(Duration, Route)> {
         let may = self.phase == Phase::Chaos && self.plan.is_enabled(Fault::Delay);
         let answers = is_answer(&message.body);
@@ -72,7 +72,7 @@ impl<S: Stack> World<Raft<S>> {
             }
             Route::SeparateRequest => link.accepts_request(link.generation(), from_incarnation),
         };
-        // Nothing passes a cut path.
+        // A path that is now blocked also drops in-flight messages.
         if self.members[to].process.is_none() || !counts || !self.network.passes(from, to) {
             return;
         }
@@ -80,13 +80,13 @@ impl<S: Stack> World<Raft<S>> {
             self.faults.count(Fault::LateDelivery);
         }
         self.trace.note(self.now, (from << 8 | to << 16 | 2 << 24) as u64 ^ message.term << 32, || {
-            format!("m{} hears m{}: {}", to + 1, from + 1, describe_message(&message))
+            format!("m{} receives from m{}: {}", to + 1, from + 1, describe_message(&message))
         });
         self.checker.borrow_mut().members[to].protocol.heard_incarnations[from] = from_incarnation;
         self.step(to, Input::Receive { from: id(from), message });
     }
 
-    /// Always false, except with a known bug.
+    /// True only for the corresponding mutant.
     fn delivers_over_lost_links(&self) -> bool {
         #[cfg(feature = "mutants")]
         return self.plan.mutant == Some(crate::options::Mutant::DeliversOverLostLinks);
@@ -95,7 +95,6 @@ impl<S: Stack> World<Raft<S>> {
     }
 }
 
-/// Whether this message answers a request or a heartbeat.
 fn is_answer(body: &Body) -> bool {
     matches!(
         body,

@@ -1,9 +1,9 @@
-//! Stores a state machine in snapshots, a file each. Servers have data files instead; with these, a seed takes a tenth of the time.
+//! Stores a state machine as one file per snapshot. Real servers use data files, but snapshots make a run ten times faster.
 //!
 //! ```text
-//!   snapshot/new-<number>        written, and perhaps synced: removed by the next start
-//!   snapshot/<index>.snapshot    found by the next start
-//!   created                      the member exists
+//!   snapshot/new-<number>        temporary, possibly synced; removed at startup
+//!   snapshot/<index>.snapshot    loaded at startup
+//!   created                      marks the member as initialized
 //! ```
 
 use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, OutgoingSnapshot, SnapshotMeta, StorageFailure};
@@ -19,17 +19,16 @@ const CREATED: &str = "created";
 const FOLDER: &str = "snapshot";
 const UNFINISHED: &str = "new-";
 
-/// The stored snapshots, and the one that is being taken.
+/// The stored snapshots and the one in progress.
 pub(crate) struct SnapshotStorage<M> {
     disk: Disk,
     newest: Option<StoredSnapshot>,
     taking: Option<(Snapshot, Vec<Bytes>)>,
-    /// Gives each new file a name of its own.
+    /// Counter for unique temporary file names.
     next_number: u64,
     machine: PhantomData<M>,
 }
 
-/// A snapshot, and the file that holds it.
 #[derive(Clone)]
 pub(crate) struct StoredSnapshot {
     path: String,
@@ -58,8 +57,8 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
             if position.index <= log.base().index {
                 return Err(OpenError::Gap { base: log.base().index, snapshot: position.index });
             }
-            // A crash came before the log began anew. Or the member had applied, and kept in a snapshot, what was durable on others before it
-            // was in its own log.
+            // Either a crash preceded the log reset, or the snapshot includes entries that were durable on other members but not
+            // yet in the local log.
             log.reset_to(position)?;
         }
         let configuration = newest.as_ref().map(|newest| newest.snapshot.configuration.clone());
@@ -87,13 +86,13 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
     }
 
     fn discard(sealed: Self::Sealed) -> Result<(), Fault> {
-        // The next start removes it.
+        // The file is removed at the next startup.
         drop(sealed);
         Ok(())
     }
 
     fn install(&mut self, log: &mut Log, sealed: Self::Sealed, older: usize) -> Result<(SnapshotMeta, M), StorageFailure> {
-        // What was promised comes first: a start that completes this must not find an older promise.
+        // Sync the hard state first: a recovery that completes this install must not see an older one.
         log.sync()?;
         let stored = self.put_into_force(sealed)?;
         log.reset_to(stored.snapshot.position)?;
@@ -138,7 +137,7 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
 }
 
 impl<M: Restore> SnapshotStorage<M> {
-    /// Writes a file, under a name that a start does not look for.
+    /// Writes a snapshot to a temporary file.
     fn write(&mut self, snapshot: Snapshot, chunks: &[Bytes]) -> Result<(storage::File, StoredSnapshot), Fault> {
         let path = format!("{FOLDER}/{UNFINISHED}{}", self.next_number);
         self.next_number += 1;
@@ -147,7 +146,7 @@ impl<M: Restore> SnapshotStorage<M> {
         Ok((file, StoredSnapshot { path, snapshot }))
     }
 
-    /// Gives a synced file the name under which a start finds it.
+    /// Durably renames a synced temporary file to its final name.
     fn put_into_force(&self, StoredSnapshot { path, snapshot }: StoredSnapshot) -> Result<StoredSnapshot, Fault> {
         let name = format!("{FOLDER}/{:020}.snapshot", snapshot.position.index);
         self.disk.rename(&path, &name).map_err(fault(DiskOperation::Rename, &path))?;
@@ -168,7 +167,7 @@ impl<M: Restore> SnapshotStorage<M> {
     }
 }
 
-/// Creates a member. A crash before the end leaves none.
+/// Initializes a member's directory. A crash before completion leaves it uninitialized.
 fn create(disk: &Disk, options: LogOptions, identity: Identity) -> Result<(), Fault> {
     for folder in ["log", FOLDER] {
         disk.create_dir(folder).map_err(fault(DiskOperation::Create, folder))?;
@@ -183,13 +182,13 @@ fn create(disk: &Disk, options: LogOptions, identity: Identity) -> Result<(), Fa
     Ok(())
 }
 
-/// Removes unfinished files, and finds the newest snapshot.
+/// Removes temporary files and finds the newest snapshot.
 fn find_newest(disk: &Disk) -> Result<Option<StoredSnapshot>, Fault> {
     for name in list(disk, FOLDER)?.into_iter().filter(|name| name.starts_with(UNFINISHED)) {
         let path = format!("{FOLDER}/{name}");
         disk.remove(&path).map_err(fault(DiskOperation::Remove, &path))?;
     }
-    // What an earlier process created or renamed can be seen, and may not be durable yet.
+    // Files created or renamed by an earlier process may be visible but not yet durable.
     for folder in ["", FOLDER] {
         disk.sync_dir(folder).map_err(fault(DiskOperation::Sync, folder))?;
     }
@@ -212,7 +211,7 @@ fn read(disk: &Disk, path: &str) -> Result<(Snapshot, Vec<Bytes>), Fault> {
     let file = disk.open(path).map_err(fault(DiskOperation::Open, path))?;
     let mut bytes = vec![0; file.len().map_err(fault(DiskOperation::Read, path))? as usize];
     file.read_at(0, &mut bytes).map_err(fault(DiskOperation::Read, path))?;
-    let damaged = || fault(DiskOperation::Read, path)(io::Error::other("it is damaged"));
+    let damaged = || fault(DiskOperation::Read, path)(io::Error::other("corrupt snapshot"));
     decode(bytes.into()).ok_or_else(damaged)
 }
 

@@ -1,4 +1,4 @@
-//! Sends snapshots between Raft members. A snapshot arrives completely or not at all.
+//! Sends snapshots between Raft members. Delivery is all-or-nothing.
 
 use crate::on_raft::links::{LinkGeneration, RaftWorldEvent};
 use crate::on_raft::machine_storage::{MachineStorage, OutgoingSnapshot};
@@ -10,21 +10,19 @@ use raft::{Body, Message};
 use std::fmt;
 use std::time::Duration;
 
-/// A snapshot on its way to a peer.
+/// An in-flight snapshot.
 pub(crate) struct SnapshotTransfer {
     from: usize,
     from_incarnation: u64,
     to: usize,
-    /// Tells transfers apart.
+    /// Unique id of the transfer.
     number: u64,
     stage: Stage,
 }
 
-/// The stage of a transfer.
 enum Stage {
-    /// The data is on its way.
     InTransit { message: Message, snapshot: Snapshot, chunks: Vec<Bytes>, link: LinkGeneration },
-    /// The receiver has written the data, and syncs it.
+    /// The receiver has written the data and is syncing it.
     Syncing { message: Message, incarnation: u64 },
     /// The sender learns the result.
     Finished { delivered: bool },
@@ -37,14 +35,14 @@ impl fmt::Debug for SnapshotTransfer {
 }
 
 impl SnapshotTransfer {
-    /// The member whose process must run for the next stage.
+    /// The member that must be running to handle the next stage.
     pub(crate) fn waits_for(&self) -> usize {
         if matches!(self.stage, Stage::Finished { .. }) { self.from } else { self.to }
     }
 }
 
 impl<S: Stack> World<Raft<S>> {
-    /// Starts to send the newest snapshot.
+    /// Starts sending the newest snapshot.
     pub(crate) fn start_snapshot_transfer(&mut self, from: usize, to: usize, message: Message) {
         let (from_incarnation, number) = (self.members[from].incarnation, self.chance.draw());
         let transfer = |stage| Box::new(SnapshotTransfer { from, from_incarnation, to, number, stage });
@@ -66,7 +64,7 @@ impl<S: Stack> World<Raft<S>> {
         let slow = if self.chance.one_in(1, 5) { 2_000 } else { 50 };
         let travel = self.chance.between(Duration::from_millis(1), Duration::from_millis(slow));
         self.trace.note(self.now, (from << 8 | to << 16 | 14) as u64, || {
-            format!("m{} sends m{} a snapshot of {}", from + 1, to + 1, snapshot.position)
+            format!("m{} sends m{} the snapshot at {}", from + 1, to + 1, snapshot.position)
         });
         self.after(
             travel,
@@ -109,7 +107,7 @@ impl<S: Stack> World<Raft<S>> {
 
     fn receive(&mut self, from: usize, to: usize, number: u64, snapshot: Snapshot, chunks: &[Bytes]) -> bool {
         let store = &mut self.process(to).store;
-        // An older transfer from the same sender that is not complete is dropped.
+        // Drop any incomplete earlier transfer from the same sender.
         store.receiving.remove(&from);
         match store.machine_storage.receive(id(from), snapshot, chunks) {
             Ok(writing) => {
@@ -123,7 +121,7 @@ impl<S: Stack> World<Raft<S>> {
         }
     }
 
-    /// The snapshot is complete. False if a newer one has replaced it, or if the disk has failed.
+    /// Syncs a received snapshot and passes it to the protocol. Returns false if it was superseded or the disk failed.
     fn finish_receiving(&mut self, from: usize, to: usize, number: u64, message: Message) -> bool {
         let process = self.process(to);
         if process.store.receiving.get(&from).is_none_or(|(receiving, _)| *receiving != number) {
@@ -146,7 +144,7 @@ impl<S: Stack> World<Raft<S>> {
         true
     }
 
-    /// The replica does not want the snapshot that arrived.
+    /// Discards a received snapshot that the replica did not accept.
     pub(crate) fn discard_arrived(&mut self, member: usize) {
         if let Some(sealed) = self.process(member).arrived_snapshot.take()
             && let Err(fault) = S::MachineStorage::discard(sealed)

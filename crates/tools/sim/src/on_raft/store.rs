@@ -16,12 +16,11 @@ use storage::{Fault, Log, LogReader, RecoveredLogMetadata, RecoveryError};
 /// The id of the simulated cluster.
 pub(super) const CLUSTER: u64 = 0xc1;
 
-/// The storage of a Raft member.
 pub(crate) struct RaftStore<K: MachineStorage> {
     log: Log,
     reader: LogReader,
     pub(super) machine_storage: K,
-    /// The latest incoming snapshot of each peer: the number of its transfer, and the written data.
+    /// The latest incoming snapshot from each peer: transfer id and written data.
     pub(super) receiving: SmallMap<usize, (u64, K::Writing)>,
     /// Held while the process runs.
     _lock: storage::Lock,
@@ -72,9 +71,9 @@ pub(super) fn open<S: Stack>(
     let opened = match S::MachineStorage::open(disk.disk(), world.plan.log, id(member), !world.members[member].has_started) {
         Ok(Some(opened)) => opened,
         Ok(None) => {
-            // The member asks its peers, learns that its id already exists, and stops: after losing its disk it must not vote
-            // under the old id.
-            world.trace.note(world.now, 8, || format!("m{} has lost its disk and stays away", member + 1));
+            // A real member would learn from its peers that its id already exists, and exit: after losing its disk, it must not
+            // vote under the old id.
+            world.trace.note(world.now, 8, || format!("m{} lost its disk and stays down", member + 1));
             world.members[member].restart_policy = member::RestartPolicy::StayDown;
             return None;
         }
@@ -138,21 +137,21 @@ fn open_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &Open
     match error {
         OpenError::Fault(fault) | OpenError::Log(RecoveryError::Fault(fault)) => world.start_failed(member, fault),
         OpenError::Data(error) if failed => world.start_failed(member, error),
-        // The member names the damaged file, and stays down until it is repaired.
+        // The member reports the corrupt file and stays down until it is repaired.
         OpenError::Log(_) | OpenError::Lost { .. } if it.damaged || it.silently_damaged => stay_away(world, member, error),
         OpenError::Data(_) if it.silently_damaged => stay_away(world, member, error),
-        // No synced data was damaged, so this must not happen.
+        // No synced data was corrupted, so recovery must succeed.
         other => world.violate(Invariant::SyncedBeforeSaid, format!("member {} cannot start: {other}", member + 1)),
     }
 }
 
 fn stay_away<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &dyn std::fmt::Display) {
-    world.trace.note(world.now, 20, || format!("m{} stays away: {error}", member + 1));
+    world.trace.note(world.now, 20, || format!("m{} stays down: {error}", member + 1));
     world.members[member].restart_policy = member::RestartPolicy::StayDown;
 }
 
 impl<S: Stack> World<Raft<S>> {
-    /// The state machine could not be read from its storage, or not be written.
+    /// Handles a read or write error of the state machine's storage.
     pub(super) fn storage_failed(&mut self, member: usize, failure: &StorageFailure) {
         let it = &self.members[member];
         match failure {
@@ -167,7 +166,7 @@ impl<S: Stack> World<Raft<S>> {
     }
 }
 
-/// Installs a snapshot that arrived, in place of the log and of older snapshots.
+/// Installs a received snapshot, replacing the log and older snapshots.
 pub(super) fn install<S: Stack>(
     world: &mut World<Raft<S>>,
     member: usize,

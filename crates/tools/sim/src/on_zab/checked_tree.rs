@@ -1,8 +1,7 @@
-//! Tests ZooKeeper's tree above Zab, with ZooKeeper's own encoding and with checks at each transaction.
+//! Tests ZooKeeper's data tree on top of Zab, with ZooKeeper's encoding and with checks after each transaction.
 //!
-//! The registers are nodes below the root. They exist from the start, together with one permanent session for each server, in
-//! which the register clients write. All other sessions belong to [`super::session_clients`], which connect to
-//! [`super::client_ports`].
+//! Registers are children of the root node. They exist from the start, along with one permanent session per server for the
+//! register clients. All other sessions belong to [`super::session_clients`], which connect to [`super::client_ports`].
 
 use super::client_ports::EventAtClientPort;
 use super::server_changes::ensemble;
@@ -33,7 +32,6 @@ use znodes::{
 };
 use zookeeper_wire::{Malformed, config, request, txn};
 
-/// The ZooKeeper stack.
 pub(crate) struct ZooKeeperStack;
 
 impl Stack for ZooKeeperStack {
@@ -57,7 +55,7 @@ impl Stack for ZooKeeperStack {
         ensemble(list).to_string().into()
     }
 
-    /// A list from zoo.cfg is in nobody's log.
+    /// The initial membership from zoo.cfg is not in the log.
     fn knows_list(machine: &CheckedTree, version: Position) -> bool {
         version.index == 0 || machine.tree.configuration_version() == version.zxid() as i64
     }
@@ -108,12 +106,12 @@ impl Stack for ZooKeeperStack {
     }
 }
 
-/// The permanent session in which the register clients write at a server.
+/// The permanent session used by register clients at a server.
 pub(super) fn register_session(member: usize) -> i64 {
     ((member as i64 + 1) << 56) | 1
 }
 
-/// How many servers have such a session.
+/// Number of permanent sessions.
 const REGISTER_SESSIONS: usize = 64;
 /// The number of registers.
 const REGISTERS: u16 = 64;
@@ -132,7 +130,7 @@ pub(crate) struct CheckedTree {
     fuzzy_snapshot: Weak<Mutex<znodes::SnapshotCursor>>,
     listener: Option<(usize, Rc<dyn ApplyListener>)>,
     now: Instant,
-    /// While it leads: when each session was last heard from, and its timeout. Sessions that it is closing are not updated.
+    /// Leader only: last activity and timeout of each session. Closing sessions are not updated.
     last_heard: SmallMap<i64, (Instant, Duration)>,
     closing: SmallSet<i64>,
     /// Sessions that have expired since the last call of `take_expired`.
@@ -141,7 +139,7 @@ pub(crate) struct CheckedTree {
 
 pub(super) fn settings() -> Settings {
     let tick = Duration::from_millis(500);
-    // Any client may change the list of servers.
+    // Skip ACL checks so that any client may reconfigure.
     Settings { tick, session_timeout_min: tick * 2, session_timeout_max: tick * 20, skip_acl: true, ..Settings::default() }
 }
 
@@ -150,7 +148,7 @@ impl CheckedTree {
         &self.tree
     }
 
-    /// Shows a leader's tree the ensemble.
+    /// Provides the ensemble state to the leader's tree.
     pub(super) fn show_servers(&mut self, servers: Option<EnsembleState>) {
         self.tree.show_servers(servers);
     }
@@ -171,7 +169,7 @@ impl CheckedTree {
             assert!(lives, "{paths:?} outlive their session {session:x} at {}", self.tree.applied());
             for path in paths {
                 let owner = self.tree.stat(path).map(|stat| stat.ephemeral_owner);
-                assert_eq!(owner, Some(*session), "{path} is session {session:x}'s at {}", self.tree.applied());
+                assert_eq!(owner, Some(*session), "{path} must be owned by session {session:x} at {}", self.tree.applied());
             }
         }
     }
@@ -194,7 +192,7 @@ impl RegisterMachine for CheckedTree {
     const SUPPORTS_SWAP: bool = false;
 
     fn set_listener(&mut self, member: usize, listener: Rc<dyn ApplyListener>) {
-        assert_eq!(self.tree.digest_mismatches(), (0, None), "what was restored is what leaders said that it would be");
+        assert_eq!(self.tree.digest_mismatches(), (0, None), "digest mismatch in the restored tree");
         self.listener = Some((member, listener));
     }
 
@@ -229,7 +227,7 @@ impl RegisterMachine for CheckedTree {
                 let members = Some(ensemble(&list.configuration()).to_string().replace('\n', ","));
                 WriteOp::Reconfig(Reconfig { joining: None, leaving: None, members, from_version: -1 })
             }
-            Change::CompareAndSwap { .. } | Change::Members(_) => unreachable!("nobody asks a tree for that"),
+            Change::CompareAndSwap { .. } | Change::Members(_) => unreachable!("operation is never generated for ZooKeeper"),
         };
         ClientWriteRequest { session: register_session(member), cxid: command.op as i32, ids: Vec::new(), op }
     }
@@ -271,7 +269,7 @@ impl InMemoryMachine for CheckedTree {
         RegistersAsZnodesFormat::write_header(&cursor, &mut nodes);
         // The zxid and the empty lists of sessions and ACLs are already written above.
         nodes.advance(16);
-        // Where a reconfig puts its list.
+        // A reconfig stores the membership here.
         ["/zookeeper", "/zookeeper/config"].iter().for_each(|path| node(path.as_bytes(), 0, &mut nodes));
         for key in 0..REGISTERS {
             RegistersAsZnodesFormat::write_register(&cursor, key, 0, &mut nodes);
@@ -306,7 +304,8 @@ impl StateMachine for CheckedTree {
             WriteOp::CloseSession => drop(self.closing.insert(request.session)),
             _ => {}
         }
-        // Register clients never connect anew, which tells a leader that an observer has another master: their sessions stay their server's.
+        // A leader learns of an observer's new master only when clients reconnect. Register clients never do, so pin their
+        // sessions to their server.
         let from = if op_of(request.session, request.cxid) == 0 { from } else { NodeId((request.session >> 56) as u64) };
         self.tree.prepare(next, wall, from, request)
     }
@@ -321,18 +320,18 @@ impl StateMachine for CheckedTree {
         let (header, ends) = (command.header, matches!(command.change, Txn::CloseSession { .. }));
         let response = self.tree.apply(position, command, events);
         if let Some(cursor) = self.fuzzy_snapshot.upgrade() {
-            cursor.lock().expect("one thread").make_fuzzy(&self.tree);
+            cursor.lock().expect("cursor lock poisoned").make_fuzzy(&self.tree);
         }
         if ends {
-            assert!(!self.tree.ephemerals().contains_key(&header.session), "a session leaves nothing at {position}");
-            assert!(!self.tree.sessions().contains_key(&header.session), "a session that ended is gone at {position}");
+            assert!(!self.tree.ephemerals().contains_key(&header.session), "closed session still has ephemeral nodes at {position}");
+            assert!(!self.tree.sessions().contains_key(&header.session), "closed session still exists at {position}");
         }
         if let Some((member, listener)) = &self.listener {
             listener.applied(*member, position, op_of(header.session, header.cxid), self.digest());
             if self.is_settled() {
                 self.check_ephemerals();
             }
-            assert_eq!(self.tree.digest_mismatches(), (0, None), "the tree is what its leader said that it would be");
+            assert_eq!(self.tree.digest_mismatches(), (0, None), "tree digest differs from the leader's");
         }
         response
     }
@@ -373,14 +372,14 @@ impl StateMachine for CheckedTree {
         self.tree.deadline()
     }
 
-    /// A session must not expire before its timeout has passed since the leader last heard from it.
+    /// Checks that no session expires within its timeout of the last activity seen by the leader.
     fn due(&mut self, now: Instant) -> Vec<ClientWriteRequest> {
         let due = self.tree.due(now);
         for request in due.iter().filter(|request| request.op == WriteOp::CloseSession) {
             if self.closing.insert(request.session) {
                 let (last_heard, timeout) = self.last_heard[&request.session];
                 let silent = now.since(last_heard);
-                assert!(silent >= timeout, "session {:x} expires after {silent:?} of {timeout:?}", request.session);
+                assert!(silent >= timeout, "session {:x} expired after {silent:?}, before its timeout of {timeout:?}", request.session);
                 self.expired_sessions.push(request.session);
             }
         }
@@ -399,20 +398,20 @@ impl StateMachine for CheckedTree {
         self.tree.end_snapshot(cursor);
     }
 
-    /// Half of the snapshots are the server's own. The others are fuzzy, since a server must read such ones, too.
+    /// Half of the snapshots are taken as the server takes them. The rest are fuzzy, which the server must also be able to load.
     fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
         if self.tree.digest().is_multiple_of(2) {
             return self.tree.detached_snapshot(budget);
         }
         let cursor = Arc::new(Mutex::new(self.tree.begin_snapshot()));
         self.fuzzy_snapshot = Arc::downgrade(&cursor);
-        DetachedSnapshot::new(std::iter::from_fn(move || cursor.lock().expect("one thread").next_chunk(budget)))
+        DetachedSnapshot::new(std::iter::from_fn(move || cursor.lock().expect("cursor lock poisoned").next_chunk(budget)))
     }
 }
 
 impl Restore for CheckedTree {
-    /// The end of a snapshot says from which position on it is consistent. A learner does not get that information, but the
-    /// entries that it receives after the snapshot reach at least as far.
+    /// The snapshot's trailer gives the position from which it is consistent. A learner does not receive the trailer, but the
+    /// entries sent after the snapshot extend at least that far.
     fn restore(chunks: &mut dyn Iterator<Item = Bytes>) -> Result<CheckedTree, RestoreError> {
         let mut whole = BytesMut::new();
         chunks.for_each(|chunk| whole.extend_from_slice(&chunk));
@@ -435,13 +434,13 @@ impl Restore for CheckedTree {
     }
 }
 
-/// Bytes of the digest at the end of a snapshot.
+/// Size of the digest at the end of a snapshot.
 const TRAILER_BYTES: usize = 20;
 
 /// Encodes ZooKeeper's transactions and requests.
 pub(crate) struct TreeCodec;
 
-/// The longest string or buffer.
+/// Maximum length of a string or buffer.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 impl Codec for TreeCodec {

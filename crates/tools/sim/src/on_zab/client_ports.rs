@@ -1,12 +1,13 @@
-//! The servers' client ports. They use the product's own [`Connections`], and simulate the network between them and the clients.
+//! The servers' client ports. Runs the production [`Connections`] over a simulated client network.
 //!
 //! ```text
-//!   client ── bytes, in order, delayed ──▶ Connections ──▶ requests ──▶ next turn of the replica
-//!          ◀── bytes, at the end of a turn ──┘◀── answers and events ──┘
+//!   client ── bytes, in order, delayed ──▶ Connections ──▶ requests ──▶ next replica iteration
+//!          ◀── bytes, after an iteration ────┘◀── replies and events ──┘
 //! ```
 //!
-//! As in the server, a turn ends at once or after some more events, and clients are read between two turns. The order is that of
-//! [`zookeeper_member::turn`]. In half of the runs [`super::client_threads`] stand between the network and the connections.
+//! As in the server, a loop iteration ends either immediately or after a few more events, and client input is read between
+//! iterations. The order follows [`zookeeper_member::iteration`]. In half of the runs, [`super::client_threads`] sit between the
+//! network and the connections.
 
 use super::checked_tree::ZooKeeperStack;
 use super::client_threads::{ClientThreadCommand, ClientThreads};
@@ -29,21 +30,20 @@ use zookeeper_member::{
 
 /// The client port of a member's process.
 pub(super) struct ClientPort {
-    /// The member's incarnation.
     incarnation: u64,
     connections: Connections,
     pub(super) threads: Option<ClientThreads>,
     /// For each connection: its client, and the client's address.
     clients: SmallMap<ConnectionId, (usize, SocketAddr)>,
-    /// For each session: when something last arrived, by the member's clock, and the session's timeout.
+    /// Local time of each session's last activity, and its timeout.
     last_heard: SmallMap<i64, (Instant, Duration)>,
-    /// The end of the turn is scheduled.
+    /// Whether the end of the iteration is scheduled.
     turn_scheduled: bool,
     requests: QueuedReplicaRequests,
-    /// Requests that were sent after the session was closed. Our own connections refuse them, but another server of the ensemble
-    /// might not.
+    /// Requests sent after their session was closed. Quorate's connections reject them, but another server in the ensemble might
+    /// not.
     after_close: Vec<(RequestToken, ClientWriteRequest)>,
-    /// Connections with more requests than fit into one turn.
+    /// Connections with more requests than one iteration can process.
     unfinished: Vec<ConnectionId>,
 }
 
@@ -52,22 +52,21 @@ pub(super) struct ClientPort {
 pub(crate) enum EventAtClientPort {
     /// Bytes from a client.
     Bytes(ConnectionId, Bytes),
-    /// The server's thread takes what a relay has for it.
+    /// The server thread collects a relay's input.
     Input(ConnectionId),
-    /// The server's thread goes on after a stall.
+    /// The server thread resumes after a stall.
     Steps,
     /// A client has closed its connection.
     Close(ConnectionId),
     /// Requests that a client sent after it closed its session.
     AfterClose(ConnectionId, Vec<(RequestToken, ClientWriteRequest)>),
-    /// The turn ends.
     Turn,
 }
 
 /// The first token of requests that were sent after a session was closed.
 pub(super) const AFTER_CLOSE: u64 = FIRST_CLIENT_TOKEN + (1 << 40);
 
-/// Collects what the connections send.
+/// Collects the output of the connections.
 #[derive(Default)]
 struct SocketOutputCollector {
     steps: Vec<ClientThreadCommand>,
@@ -105,7 +104,7 @@ impl ClientPort {
             frame_bytes_max: zookeeper_wire::client::FRAME_LIMIT,
             reconfigures,
             outstanding_max: 1_000,
-            // Every other process has a window that is smaller than a burst.
+            // Half of the processes get a window smaller than a burst.
             window_bytes: if (member as u64 + incarnation).is_multiple_of(2) { 32 << 20 } else { 4 << 10 },
             connections_max: 1_000,
             connections_of_one_max: 0,
@@ -149,7 +148,7 @@ impl World<Zab<ZooKeeperStack>> {
         port
     }
 
-    /// Connects a client. `None` if the server does not answer.
+    /// Connects a client. Returns `None` if the server is unavailable.
     pub(super) fn connect_to_port(&mut self, member: usize, client: usize, address: SocketAddr) -> Option<(u64, ConnectionId)> {
         let it = &self.members[member];
         if it.paused || it.process.is_none() {
@@ -191,11 +190,11 @@ impl World<Zab<ZooKeeperStack>> {
                 self.port(at).connections.lost(id);
                 self.send_output(at);
             }
-            // A server that has already dropped the client has not closed its session either.
+            // If the server has already dropped the connection, it has not processed the session close either.
             EventAtClientPort::AfterClose(id, requests) => {
                 self.take_input(at, id);
                 let port = self.port(at);
-                // The close itself may still wait for room in the window.
+                // The close request itself may still be waiting for window capacity.
                 if port.connections.session_of(id).is_some() && port.connections.is_listening_to(id) && !port.requests.is_empty()
                 {
                     port.after_close.extend(requests);
@@ -219,7 +218,7 @@ impl World<Zab<ZooKeeperStack>> {
         self.with_view(at, |connections, view| connections.receive(view, id, bytes));
     }
 
-    /// Something has reached a connection, or was answered by its relay.
+    /// Records session activity: input reached the connection or was served by its relay.
     pub(super) fn note_heard(&mut self, at: usize, id: ConnectionId) {
         let (now, incarnation) = (self.members[at].clock.read(self.now), self.members[at].incarnation);
         let sender = self.clients.ports[at].clients.get(&id).map(|&(client, _)| &self.clients.session_clients[client]);
@@ -230,7 +229,8 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Called before the replica handles an event.
     pub(super) fn before_event(&mut self, member: usize, event: &ReplicaEvent<Zab<ZooKeeperStack>>) {
-        // The server gives the replica the waiting requests before any report. It matters when that report ends the serving.
+        // Like the server, submit queued requests before any report. The order matters if the report makes the server stop
+        // serving.
         if matches!(event, Event::Report(ProtocolReport::Role { .. })) && self.members[member].process.is_some() {
             for event in std::mem::take(&mut self.port(member).requests).into_events() {
                 self.run_replica(member, event);
@@ -262,9 +262,9 @@ impl World<Zab<ZooKeeperStack>> {
         if token < AFTER_CLOSE {
             return self.port(member).connections.on_answer(RequestToken(token), answer);
         }
-        *self.clients.check_counts.get_or_default("asked too late") += 1;
+        *self.clients.check_counts.get_or_default("requests after session close") += 1;
         if let Answer::Applied(position, Ok(response)) = &answer {
-            let what = format!("m{} did at {position} what was asked in a session that had ended: {response:?}", member + 1);
+            let what = format!("m{} applied a request from a closed session at {position}: {response:?}", member + 1);
             self.violate(Invariant::AnswersSurvive, what);
         }
     }
@@ -277,7 +277,7 @@ impl World<Zab<ZooKeeperStack>> {
         self.port(member).connections.on_session(note);
     }
 
-    /// Called after an event: ends the turn at once, or after some more events.
+    /// Ends the iteration after an event, either immediately or after a short delay.
     pub(super) fn after_event(&mut self, member: usize) {
         let Some(process) = &mut self.members[member].process else { return };
         let expired = process.replica.machine_mut().take_expired();
@@ -293,7 +293,7 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    /// A leader must read its own clients' messages before it lets sessions expire.
+    /// A leader must process its local clients' messages before expiring sessions.
     fn check_expired(&mut self, member: usize, session: i64) {
         let now = self.members[member].clock.read(self.now);
         if let Some((last_heard, timeout)) = self.port(member).last_heard.remove(&session)
@@ -301,7 +301,7 @@ impl World<Zab<ZooKeeperStack>> {
         {
             let silent = now.since(last_heard);
             let what =
-                format!("m{} lets session {session:x} expire, which spoke to it {silent:?} ago, of {timeout:?}", member + 1);
+                format!("m{} expired session {session:x}, last active {silent:?} ago with timeout {timeout:?}", member + 1);
             self.violate(Invariant::SessionsEndOnTime, what);
         }
     }
@@ -315,7 +315,7 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    /// Feeds the clients' requests to the replica, and ends the turn.
+    /// Feeds the queued requests to the replica and ends the iteration.
     fn turn(&mut self, member: usize) {
         let port = self.port(member);
         let incarnation = port.incarnation;
@@ -341,7 +341,7 @@ impl World<Zab<ZooKeeperStack>> {
         self.port(member).connections.sweep();
     }
 
-    /// Lets the connections act on the current state of the server, and sends their output.
+    /// Runs `act` on the connections with the current server state, then sends their output.
     fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
         let it = &self.members[member];
         let Some(process) = &it.process else { return };
@@ -363,7 +363,7 @@ impl World<Zab<ZooKeeperStack>> {
         port.unfinished.append(&mut output.unfinished);
         for notice in port.connections.take_notices() {
             self.trace.note(self.now, (member as u64) << 8 | 18, || {
-                format!("m{} says of {} in session {:x}: {notice}", member + 1, notice.address, notice.session)
+                format!("m{}: client {} in session {:x}: {notice}", member + 1, notice.address, notice.session)
             });
         }
         if !port.requests.is_empty() || !port.unfinished.is_empty() {

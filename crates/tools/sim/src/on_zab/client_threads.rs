@@ -1,7 +1,7 @@
-//! A server whose sockets are on other threads, with the product's own [`ConnectionRelay`] and [`PublishedNodes`].
+//! Simulates a server whose sockets run on separate threads, using the production [`ConnectionRelay`] and [`PublishedNodes`].
 //!
 //! ```text
-//!   client ──▶ relay ── delayed ──▶ Connections ──▶ steps, in order, with stalls between them
+//!   client ──▶ relay ── delayed ──▶ Connections ──▶ commands, in order, with stalls between them
 //!      ▲         │ ▲                                  │ update       │ deliver, hang up
 //!      └─────────┘ └─────── PublishedNodes ◀──────────┘              └──▶ relay ──▶ client
 //! ```
@@ -17,21 +17,21 @@ use std::time::Duration;
 use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, PublishedUpdate, ReadPermit, WriteDecoder};
 use zookeeper_wire::client::FRAME_LIMIT;
 
-/// The server's thread stalls only while fewer steps wait, so that it keeps up.
+/// Queue length at which the server thread no longer stalls, so that it keeps up.
 const BACKLOG: usize = 8;
 
-/// What a server's thread shares with its clients' threads.
+/// State shared between the server thread and the client threads.
 pub(super) struct ClientThreads {
     published: PublishedNodes,
-    /// Each with its client.
+    /// The client index and relay of each connection.
     relays: SmallMap<ConnectionId, (usize, ConnectionRelay)>,
     decoders: SmallMap<ConnectionId, WriteDecoder>,
     steps: VecDeque<ClientThreadCommand>,
-    /// The next step is scheduled.
+    /// The server thread is stalled, and its resumption is scheduled.
     is_stalled: bool,
 }
 
-/// An action of the server's thread on the clients' threads.
+/// A command from the server thread to a client thread.
 pub(super) enum ClientThreadCommand {
     Update(PublishedUpdate),
     Deliver(ConnectionId, BytesMut, Option<ReadPermit>),
@@ -49,7 +49,7 @@ impl ClientThreads {
         self.decoders.insert(id, WriteDecoder::new(FRAME_LIMIT));
     }
 
-    /// Lets the connections count what the relays have answered.
+    /// Reports the reads served by the relays to `connections`.
     pub(super) fn count_reads(&mut self, connections: &mut Connections) {
         for (&id, (_, relay)) in self.relays.iter_mut() {
             if let Some(reads) = relay.take_reads() {
@@ -58,7 +58,7 @@ impl ClientThreads {
         }
     }
 
-    /// The bytes that a relay has for the server. Their decoded writes go to `connections`.
+    /// Takes the bytes that a relay has queued for the server, and passes the decoded writes to `connections`.
     pub(super) fn take_input(&mut self, id: ConnectionId, connections: &mut Connections) -> Vec<u8> {
         let Some((_, relay)) = self.relays.get_mut(&id) else { return Vec::new() };
         connections.add_decoded(id, relay.take_decoded());
@@ -67,7 +67,6 @@ impl ClientThreads {
 }
 
 impl World<Zab<ZooKeeperStack>> {
-    /// Whether the servers of this run have threads for their clients.
     pub(super) fn has_client_threads(&self) -> bool {
         self.plan.seed.is_multiple_of(2)
     }
@@ -76,12 +75,12 @@ impl World<Zab<ZooKeeperStack>> {
         self.port(member).threads.as_mut().expect("this run has client threads")
     }
 
-    /// Bytes arrive on a client's thread, whatever the server's is in the middle of.
+    /// Handles bytes on a client thread, concurrently with the server thread.
     pub(super) fn relay_bytes(&mut self, member: usize, id: ConnectionId, bytes: &[u8]) {
         let (now, incarnation) = (self.members[member].clock.read(self.now), self.members[member].incarnation);
         let threads = self.threads(member);
         let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
-        let decoded = threads.decoders.get_mut(&id).expect("each relay has one").decode(bytes);
+        let decoded = threads.decoders.get_mut(&id).expect("each relay has a decoder").decode(bytes);
         let (answered, has_input) = (relay.receive(&threads.published, now, bytes, decoded), relay.has_input());
         if has_input {
             let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(2));
@@ -94,7 +93,7 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    /// The server's thread has more to do.
+    /// Queues commands, and runs them unless the server thread is stalled.
     pub(super) fn add_steps(&mut self, member: usize, steps: Vec<ClientThreadCommand>) {
         let threads = self.threads(member);
         threads.steps.extend(steps);
@@ -103,7 +102,7 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    /// Takes steps until there are no more, or the server's thread stalls.
+    /// Runs commands until the queue is empty or the server thread stalls.
     pub(super) fn take_steps(&mut self, member: usize) {
         self.threads(member).is_stalled = false;
         while let Some(step) = self.threads(member).steps.pop_front() {
@@ -123,7 +122,7 @@ impl World<Zab<ZooKeeperStack>> {
             ClientThreadCommand::Deliver(id, mut output, permit) => {
                 let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
                 relay.deliver(&mut output, permit);
-                assert!(output.is_empty(), "a relay has room for all that these clients are told at once");
+                assert!(output.is_empty(), "output must fit in the relay buffer");
                 self.send_relayed(member, id);
             }
             ClientThreadCommand::HangUp(id) => {

@@ -1,4 +1,4 @@
-//! Draws the settings of ZooKeeper servers.
+//! Generates random ZooKeeper server settings.
 
 use crate::fault::Fault;
 use crate::options::SimOptions;
@@ -12,21 +12,20 @@ pub(crate) struct EnsembleSettings {
     pub(super) zab: zab::Config,
     pub(super) observing: zab::ObserverConfig,
     pub(super) storage: Options,
-    /// Whether disks may be replaced by empty ones. Then an empty folder alone does not make a new server
-    /// (`zookeeper.db.autocreate=false`): the server does not vote until a leader has filled it. An operator has to set that, and
-    /// has to wait for some time before the restart.
+    /// Whether disks may be wiped. This sets `zookeeper.db.autocreate=false`, so a server with an empty directory does not vote
+    /// until it has synchronized with a leader. A real operator must set that too, and wait before restarting the server.
     pub(super) may_wipe_disks: bool,
-    /// Whether the log changes the list of servers, in place of restarts.
+    /// Whether membership changes use `reconfig` instead of rolling restarts.
     pub(super) reconfigures: bool,
 }
 
-/// Faults that cannot happen here. TCP neither loses, duplicates nor reorders data: only a whole connection can be lost.
-/// ZooKeeper's log cannot tell damage at its end from a torn write, and a server cannot abstain after it (nor can Java's). So
-/// damage of synced data is left to the tests of the storage.
+/// Faults that do not apply to Zab. TCP never drops, duplicates or reorders data; it only loses entire connections. ZooKeeper's
+/// log format cannot distinguish a corrupt tail from a torn write, and neither Quorate nor Java ZooKeeper can abstain afterward,
+/// so corruption of synced data is left to the storage tests.
 const IMPOSSIBLE_FAULTS: [Fault; 4] = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::DamagedLog];
 
-/// Faults of clocks. A server with an emptied disk may return only when no leader can remain that has not noticed its absence.
-/// That needs reliable clocks.
+/// Disabled in runs with disk wipes. A wiped server may rejoin only once every possible leader has noticed that it is down, which
+/// requires reliable clocks.
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
 pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> EnsembleSettings {
@@ -47,7 +46,7 @@ pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> EnsembleSetting
     if let Some(crate::Mutant::Zab(mutant)) = options.mutant {
         zab.mutant = Some(mutant);
     }
-    // A server with an emptied disk knows the first list only.
+    // A wiped server knows only the initial membership.
     let may_wipe_disks = chance.one_in(1, 3) && options.member_changes != Some(true);
     let drawn = Chance::new(options.seed ^ 0x2ec0_4f16).one_in(1, 2);
     let reconfigures = !may_wipe_disks && options.member_changes.unwrap_or(drawn);
@@ -71,21 +70,21 @@ pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> EnsembleSetting
 pub(super) fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
     match fault {
         Fault::Wipe => config.may_wipe_disks,
-        // A change of the server list needs all servers at the end.
+        // A membership change needs every server in order to complete.
         Fault::ServerListChange => !config.may_wipe_disks,
         fault if CLOCK_FAULTS.contains(&fault) => !config.may_wipe_disks,
         fault => !IMPOSSIBLE_FAULTS.contains(&fault),
     }
 }
 
-/// How long a server with an emptied disk must stay away: twice as long as a leader continues without a quorum.
+/// Minimum downtime of a wiped server: twice the time that a leader can last without a quorum.
 pub(super) fn wipe_pause(config: &EnsembleSettings) -> Duration {
     config.zab.tick * (config.zab.sync_limit + 1) * 2
 }
 
-/// How long a cluster may take to notice that its leader is gone, and to tell all servers. A follower gives up after `syncLimit`
-/// ticks, and a server that looks for a leader repeats its vote at least once in the longest notification interval. Ten of these
-/// times leave room for several failed elections, each of which costs `initLimit` ticks.
+/// Maximum time for all servers to learn that the leader is gone. A follower times out after `syncLimit` ticks, and a LOOKING
+/// server resends its vote at least once per maximum notification interval. Ten such timeouts allow for several failed elections,
+/// each costing `initLimit` ticks.
 pub(super) fn election_timeout(config: &EnsembleSettings) -> Duration {
     let zab::Config { tick, sync_limit, notification_interval_max, .. } = &config.zab;
     *tick * *sync_limit + *notification_interval_max

@@ -1,12 +1,11 @@
-//! The TCP connections between servers. They keep the order of messages, and are lost only as a whole.
+//! TCP connections between servers. They preserve message order and never lose individual messages.
 //!
-//! Two servers share one connection for elections, which either of them opens when it needs it. Each learner has one more to its
-//! leader. Both ends keep their own state of a connection. Once an end knows that a connection is closed, nothing more is
-//! delivered to it.
+//! Each pair of servers shares one election connection, which either opens on demand. Each learner also has a quorum connection
+//! to its leader. The two ends track their state separately, and an end receives nothing once it considers the connection closed.
 //!
 //! ```text
 //!   send ──▶ inbox of the other end ──▶ delivery at the time of arrival ──▶ Receive
-//!            (cut path: waits, as TCP sends again; reset: lost)
+//!            (blocked path: waits for TCP retransmission; reset: lost)
 //! ```
 
 use crate::on_zab::client_ports::EventAtClientPort;
@@ -19,33 +18,31 @@ use zab::{Message, ReconfigInfo};
 
 /// All connections of a run, and the current one for each pair of servers.
 pub(crate) struct ServerConnections {
-    /// The server lists.
     pub(super) lists: ServerListRollout,
     members: usize,
     connections: Vec<ElectionOrQuorumConnection>,
-    /// (at, peer, link): the connection that `at` uses now.
+    /// The current connection, by (member, peer, link).
     slots: Vec<Option<usize>>,
-    /// (at, peer): what waits for an election connection.
+    /// The notification waiting for an election connection, by (member, peer).
     outboxes: Vec<NotificationSlot>,
-    /// (at, peer): the number of the latest attempt to connect to a leader, and whether it is still running. Results of older
-    /// attempts are ignored.
+    /// By (member, peer): the number of the latest dial to a leader, and whether it is in progress. Results of older dials are
+    /// ignored.
     dials: Vec<(u64, bool)>,
 }
 
-/// What waits for an election connection: only the newest notification (ZooKeeper's queue has room for one).
+/// Send queue of an election connection. As in ZooKeeper, it holds only the newest notification.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NotificationSlot {
     pub(super) waiting: Option<(Message, ReconfigInfo)>,
-    /// The last message that was sent. It is sent again over a new connection (as by `QuorumCnxManager.SendWorker`).
+    /// Resent on a new connection, as in `QuorumCnxManager.SendWorker`.
     pub(super) last_sent: Option<(Message, ReconfigInfo)>,
     pub(super) dialing: bool,
 }
 
-/// A connection.
 #[derive(Debug)]
 pub(super) struct ElectionOrQuorumConnection {
     pub(super) link: LinkKind,
-    /// The end that opened it, and the end that accepted it.
+    /// The initiating end and the accepting end.
     pub(super) ends: [ConnectionEnd; 2],
 }
 
@@ -55,9 +52,9 @@ pub(super) struct ConnectionEnd {
     pub(super) member: usize,
     pub(super) incarnation: u64,
     pub(super) state: EndState,
-    /// What is on its way to this end, in order, with the times of arrival.
+    /// In-flight payloads with their arrival times, in order.
     pub(super) inbox: VecDeque<(Instant, Payload)>,
-    /// When the last of it arrives.
+    /// Arrival time of the last payload.
     pub(super) last_arrival: Instant,
     /// The next delivery is scheduled.
     pub(super) delivery_scheduled: bool,
@@ -68,47 +65,45 @@ pub(super) struct ConnectionEnd {
 /// The state of a connection at one end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum EndState {
-    /// The kernel has accepted it, but the process does not know it yet.
+    /// Established by the kernel, but not yet accepted by the process.
     Pending,
-    /// Open.
     Up,
-    /// Closed.
     Closed,
 }
 
-/// What travels over a connection.
+/// Data sent over a connection.
 #[derive(Debug)]
 pub(super) enum Payload {
     /// The sender's id: the first message on an election connection.
     Hello,
-    /// A message, and what goes with it.
+    /// A message with its reconfiguration metadata.
     Message(Message, ReconfigInfo),
-    /// A snapshot, with the message before it.
+    /// A snapshot with the message that announces it.
     Snapshot { message: Message, position: Position, bytes: Bytes },
 }
 
 /// An event on a connection.
 #[derive(Debug)]
 pub(crate) enum LinkOrClientEvent {
-    /// One of the stack's own clients acts.
+    /// A stack-specific client acts.
     ClientActs { client: usize },
     /// An event at a server's client port.
     ClientPort { at: usize, incarnation: u64, what: EventAtClientPort },
-    /// The next server is restarted with the new server list.
+    /// The next server is restarted with the new membership.
     RestartNextServer,
-    /// A client asks for another list of servers.
+    /// A client requests a reconfig.
     ClientReconfigures,
-    /// An attempt to connect has ended.
+    /// A connection attempt has completed.
     Dialed { at: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64 },
-    /// A server with a smaller id asks one with a larger id to open the election connection.
+    /// The server with the lower id requests that its peer open the election connection.
     ConnectionRequest { at: usize, peer: usize, incarnation: u64 },
-    /// A process learns that the connection that it has closed is gone.
+    /// A process is notified that its close has completed.
     Closed { at: usize, peer: usize, incarnation: u64 },
     /// Messages have arrived at an end.
     Deliver { conn: usize, end: usize, member: usize },
-    /// An end learns that the other one has closed the connection, or that it is lost.
+    /// An end detects that the connection was closed by the peer or lost.
     Hangup { conn: usize, end: usize, member: usize, lost: bool },
-    /// An end may have sent data without an answer for too long.
+    /// An end's retransmission timeout may have expired.
     Timeout { conn: usize, end: usize, member: usize },
     /// An incoming snapshot is synced.
     SnapshotSynced { conn: usize, end: usize, member: usize, incarnation: u64, message: Message },
@@ -163,7 +158,7 @@ impl ServerConnections {
         (at * self.members + peer) * 2 + link_number(link)
     }
 
-    /// The connection that `at` uses now, and the number of its own end.
+    /// The connection that `member` currently uses, and the index of its end.
     pub(super) fn slot(&self, at: usize, peer: usize, link: LinkKind) -> Option<(usize, usize)> {
         let conn = self.slots[self.slot_number(at, peer, link)]?;
         Some((conn, self.end_of(conn, at)))
@@ -174,7 +169,7 @@ impl ServerConnections {
         self.slots[number] = conn;
     }
 
-    /// All connections of a member that are not closed, including those that its process does not know yet.
+    /// All open connections of a member, including those not yet accepted.
     pub(super) fn connections_of(&self, member: usize) -> Vec<(usize, usize)> {
         let live = |(number, conn): (usize, &ElectionOrQuorumConnection)| {
             (0..2)
@@ -198,7 +193,7 @@ impl ServerConnections {
         self.connections.len() - 1
     }
 
-    /// Sender, receiver and message, the next to arrive first.
+    /// Returns (sender, receiver, message) in order of arrival.
     pub(super) fn messages_under_way(&self) -> Vec<(usize, usize, &Message)> {
         let mut under_way = Vec::new();
         for ElectionOrQuorumConnection { ends: [one, other], .. } in &self.connections {
@@ -255,7 +250,7 @@ impl ServerConnections {
         self.dials[at * self.members + peer].1 = false;
     }
 
-    /// A new process has no connections, and nothing to send.
+    /// Clears a member's connections and send queues for a new process.
     pub(super) fn reset_member(&mut self, member: usize) {
         for peer in 0..self.members {
             *self.outbox(member, peer) = NotificationSlot::default();

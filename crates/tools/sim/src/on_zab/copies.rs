@@ -1,12 +1,13 @@
-//! Which copies ZooKeeper servers accept as a server.
+//! Whether ZooKeeper servers accept a copy of a peer.
 
 use crate::on_zab::{Stack, Zab};
 use crate::world::{World, id};
 use consensus::{Input, LinkKind, LinkLoss};
 
 impl<S: Stack> World<Zab<S>> {
-    /// The server's rule (`Quorum::is_elsewhere`): the existing link stays. Without a link, a copy looks like a server that has
-    /// moved with its folder, and would be accepted. So in the simulation copies connect only while there is a link.
+    /// Applies the server's rule (`Quorum::conflicting_address`) that an existing link wins. Without a link, a copy is
+    /// indistinguishable from a server that moved with its data directory and would be accepted, so simulated copies connect only
+    /// while a link exists.
     pub(super) fn accepts_copy_link(&self, at: usize, of: usize) -> bool {
         let stands = self.links.slot(at, of, LinkKind::Quorum).is_some_and(|(_, end)| end == 1);
         #[cfg(feature = "mutants")]

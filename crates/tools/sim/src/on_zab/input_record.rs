@@ -1,4 +1,4 @@
-//! What the checker needs from an input of a ZooKeeper server.
+//! Summaries of Zab inputs for the checker.
 
 use crate::world::member_index;
 use consensus::{Input, LinkKind, Position};
@@ -8,7 +8,7 @@ use zab::{Message, Packet};
 pub(crate) enum InputSummary {
     /// A quorum link was opened or lost.
     QuorumLinkChanged(usize),
-    /// A learner has told whether it is an observer.
+    /// LEARNERINFO from this peer, and whether it is an observer.
     LearnerInfo(usize, bool),
     /// The leader has sent a transaction or a snapshot: the learner's history now ends here.
     Extended(Position),
@@ -18,7 +18,6 @@ pub(crate) enum InputSummary {
     NewLeader,
     /// A snapshot is installed.
     SnapshotInstalled(Position),
-    /// Anything else.
     Other,
 }
 

@@ -10,7 +10,7 @@ use consensus::{Input, Instant, LinkKind, LinkLoss};
 use std::time::Duration;
 use zab::Message;
 
-/// How often a connection attempt is repeated, one second apart.
+/// Maximum number of connection retries, one second apart.
 const ATTEMPTS_MAX: u32 = 3;
 
 impl<S: Stack> World<Zab<S>> {
@@ -73,7 +73,7 @@ impl<S: Stack> World<Zab<S>> {
             }
             return self.dial_failed(at, peer, link, LinkLoss::Lost);
         }
-        // The port for observers is open only while a follower serves them.
+        // The observer master port is open only while the follower is serving observers.
         let core = |member: usize| self.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
         let wants_master = link == LinkKind::Quorum && core(at).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
         if core(peer).is_none_or(|zab| wants_master && !zab.is_observer_master()) {
@@ -140,7 +140,7 @@ impl<S: Stack> World<Zab<S>> {
         self.step(at, Input::Connected { peer: id(peer), link, incarnation: 0 });
     }
 
-    /// Sends what waits for a new election connection. If nothing waits, sends the last message again.
+    /// Sends the queued notification on a new election connection, or resends the last one if none is queued.
     fn flush(&mut self, at: usize, peer: usize, conn: usize, end: usize) {
         let outbox = self.links.outbox(at, peer);
         outbox.dialing = false;
@@ -152,12 +152,12 @@ impl<S: Stack> World<Zab<S>> {
         }
     }
 
-    /// Accepts a connection. It replaces an older one.
+    /// Accepts a connection, replacing any older one.
     fn accept(&mut self, conn: usize, end: usize) {
         let (at, peer) = (self.links.end(conn, end).member, self.links.end(conn, 1 - end).member);
         let link = self.links.conn(conn).link;
         if link == LinkKind::Quorum && self.follows(at, peer) {
-            // Both servers try to follow each other, which cannot work: this one refuses.
+            // The two servers are trying to follow each other. Reject the incoming connection.
             return self.close(conn, end);
         }
         let incarnation = self.members[at].incarnation;
@@ -172,7 +172,7 @@ impl<S: Stack> World<Zab<S>> {
         self.links.end_mut(conn, end).state = EndState::Up;
         self.links.set_slot(at, peer, link, Some(conn));
         self.trace
-            .note(self.now, (at << 8 | peer << 16 | 21) as u64, || format!("m{} takes m{}'s call ({link:?})", at + 1, peer + 1));
+            .note(self.now, (at << 8 | peer << 16 | 21) as u64, || format!("m{} accepts a connection from m{} ({link:?})", at + 1, peer + 1));
         if link == LinkKind::Election {
             self.flush(at, peer, conn, end);
         }
@@ -190,14 +190,13 @@ impl<S: Stack> World<Zab<S>> {
         outgoing || self.links.is_dialing(at, peer)
     }
 
-    /// A process connects to its leader.
     pub(super) fn connect_to_leader(&mut self, at: usize, peer: usize) {
         self.drop_silently(at, peer, LinkKind::Quorum);
         self.links.begin_dial(at, peer);
         self.dial(at, peer, LinkKind::Quorum);
     }
 
-    /// A process closes a connection to its leader, or stops trying to open one.
+    /// Closes a quorum connection, or cancels the attempt to open it.
     pub(super) fn disconnect_from(&mut self, at: usize, peer: usize) {
         self.links.end_dial(at, peer);
         let Some((conn, end)) = self.links.slot(at, peer, LinkKind::Quorum) else { return self.close_link_to_copy(at, peer) };
@@ -218,7 +217,7 @@ impl<S: Stack> World<Zab<S>> {
     pub(super) fn transmit(&mut self, conn: usize, end: usize, payload: Payload, extra: Duration) {
         let (from, to) = (self.links.end(conn, end).member, self.links.end(conn, 1 - end).member);
         if self.links.end(conn, 1 - end).state == EndState::Closed {
-            // The other end's kernel does not know the connection any more.
+            // The peer has closed its socket, so its kernel responds with a reset.
             let after = self.network.delay(from, to) * 2;
             return self.after(after, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member: from, lost: false }));
         }
@@ -251,7 +250,7 @@ impl<S: Stack> World<Zab<S>> {
             let Some(&(arrives, _)) = it.inbox.front() else { return };
             let passes = self.network.passes(peer, member);
             if arrives > self.now || !passes {
-                // TCP sends again until the path is open, or until one end gives up.
+                // TCP retransmits until the path is unblocked or one end times out.
                 let again = if passes { arrives } else { self.now + self.chance.between(RETRY.0, RETRY.1) };
                 self.links.end_mut(conn, end).delivery_scheduled = true;
                 return self.event_queue.push(again, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }));
@@ -276,7 +275,7 @@ impl<S: Stack> World<Zab<S>> {
             Payload::Hello => {}
             Payload::Message(message, beside) => {
                 self.trace.note(self.now, (peer << 8 | member << 16 | 2 << 24) as u64, || {
-                    format!("m{} hears m{}: {}", member + 1, peer + 1, describe_message(&message))
+                    format!("m{} receives from m{}: {}", member + 1, peer + 1, describe_message(&message))
                 });
                 if message.link() == LinkKind::Election {
                     self.hear_list(member, peer);
@@ -292,7 +291,7 @@ impl<S: Stack> World<Zab<S>> {
 
     // ---- closing ----
 
-    /// Closes a connection without telling its own process. The other end notices it.
+    /// Closes a connection without notifying the local process. The peer is still notified.
     fn drop_silently(&mut self, at: usize, peer: usize, link: LinkKind) {
         if let Some((conn, end)) = self.links.slot(at, peer, link) {
             self.close(conn, end);
@@ -311,7 +310,7 @@ impl<S: Stack> World<Zab<S>> {
             return;
         }
         if !clean {
-            // There was unread data, so the kernel resets the connection, and messages on their way are lost.
+            // Closing with unread data resets the connection and drops in-flight messages.
             other.inbox.clear();
         }
         let at = other.last_arrival.max(now + delay);
@@ -347,19 +346,19 @@ impl<S: Stack> World<Zab<S>> {
         }
         let peer = self.links.end(conn, 1 - end).member;
         if !lost && (!it.inbox.is_empty() || it.syncing_snapshot) {
-            // The end of the stream comes after all data before it.
+            // The FIN is delivered after all preceding data.
             return self.after(Duration::from_millis(20), SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost }));
         }
         let reachable = self.network.connects(member, peer);
         if !lost && !reachable {
-            // A count must read no values.
+            // The FIN cannot cross a blocked path.
             return self.give_up_later(conn, end, member);
         }
         // An open connection can only be lost. Only a new attempt can be refused.
         self.lose(conn, end, LinkLoss::Lost);
     }
 
-    /// Tells a process that its connection is lost.
+    /// Notifies a process that its connection is lost.
     fn lose(&mut self, conn: usize, end: usize, how: LinkLoss) {
         let it = self.links.end(conn, end);
         let (at, state) = (it.member, it.state);
@@ -389,7 +388,7 @@ impl<S: Stack> World<Zab<S>> {
         }
     }
 
-    /// One direction is cut: after some time an end gives up.
+    /// Schedules timeouts at both ends after one direction was blocked.
     pub(super) fn cut_between(&mut self, one: usize, other: usize) {
         for (at, peer) in [(one, other), (other, one)] {
             for link in [LinkKind::Election, LinkKind::Quorum] {
@@ -400,7 +399,7 @@ impl<S: Stack> World<Zab<S>> {
         }
     }
 
-    /// Resets all connections between two servers. Messages on their way are lost in both directions.
+    /// Resets all connections between two servers. In-flight messages are lost in both directions.
     pub(super) fn reset_between(&mut self, one: usize, other: usize) {
         for (at, peer) in [(one, other), (other, one)] {
             for link in [LinkKind::Election, LinkKind::Quorum] {
@@ -412,13 +411,13 @@ impl<S: Stack> World<Zab<S>> {
         }
     }
 
-    /// When the last message on its way to an end arrives.
+    /// Arrival time of the last message in flight to this end.
     pub(super) fn last_arrival(&self, conn: usize, end: usize) -> Instant {
         self.links.end(conn, end).last_arrival
     }
 }
 
-/// How long TCP waits before it sends again.
+/// Minimum and maximum TCP retransmission delay.
 const RETRY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(800));
-/// How long a dead connection may stay open.
+/// Minimum and maximum time to detect a dead connection.
 const GIVE_UP: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(15));

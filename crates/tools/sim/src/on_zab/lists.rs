@@ -1,6 +1,6 @@
-//! Changes of the server list. As with zoo.cfg, an operator restarts one server after the other with the new list.
+//! Static membership changes: the operator edits zoo.cfg and performs a rolling restart.
 //!
-//! Every server is on every list, as a voter or as an observer. Only the voters count for quorums.
+//! Every server is in every membership, as a voter or an observer. Only voters count toward quorums.
 
 use crate::fault::Fault;
 use crate::member::RestartPolicy;
@@ -13,27 +13,27 @@ use consensus::Configuration;
 use std::time::Duration;
 use zab::Membership;
 
-/// The fewest voters of a list.
+/// Minimum number of voters.
 pub(super) const VOTERS_MIN: usize = 2;
 
-/// The server list of each server.
+/// The membership known to each server.
 #[derive(Debug)]
 pub(crate) struct ServerListRollout {
-    /// The list that all servers will have in the end.
+    /// The membership being rolled out.
     pub(super) target: Configuration,
     pub(super) members: Vec<KnownLists>,
-    /// The servers that must still be restarted with it. The last one is next.
+    /// Stack of servers that have yet to be restarted.
     remaining: Vec<usize>,
-    /// A server that starts only with the first change, and never knew an older list.
+    /// A server that first starts with the first change, and so knows no older membership.
     absent: Option<usize>,
 }
 
-/// The lists in a server's folder.
+/// The memberships stored in a server's data directory.
 #[derive(Clone, Debug)]
 pub(super) struct KnownLists {
     current: Configuration,
     earlier: Vec<Configuration>,
-    /// What the log has made of the first list: see `reconfigure`.
+    /// Memberships from dynamic reconfiguration: see `reconfigure`.
     pub(super) memberships: Vec<Membership>,
 }
 
@@ -43,19 +43,19 @@ impl ServerListRollout {
         ServerListRollout { target: list, members: vec![listed; members], remaining: Vec::new(), absent: None }
     }
 
-    /// The list with which a server starts, and its earlier ones.
+    /// The membership with which a server starts, and its earlier ones.
     pub(super) fn of(&self, member: usize) -> (Configuration, Vec<Configuration>) {
         let KnownLists { current, earlier, .. } = self.members[member].clone();
         (current, earlier)
     }
 
-    /// Whether some servers do not have the new list yet, or still keep an earlier one.
+    /// Whether any server lacks the target membership or still retains an earlier one.
     pub(super) fn is_changing(&self) -> bool {
         !self.remaining.is_empty()
             || self.members.iter().any(|listed| listed.current != self.target || !listed.earlier.is_empty())
     }
 
-    /// The list that all will have, and those that some server still goes by.
+    /// The target membership and all those still used by some server.
     pub(super) fn counted(&self) -> Vec<Configuration> {
         let kept = self.members.iter().flat_map(|listed| listed.earlier.iter().chain([&listed.current]));
         std::iter::once(&self.target).chain(kept).cloned().collect()
@@ -75,7 +75,7 @@ impl ServerListRollout {
 }
 
 impl<S: Stack> World<Zab<S>> {
-    /// In some seeds, one of the voters starts only later.
+    /// For some seeds, delays the first start of one voter.
     pub(super) fn hold_back_server(&mut self) {
         let voters = self.links.lists.target.voters.len();
         if !self.plan.is_enabled(Fault::ServerListChange)
@@ -94,7 +94,7 @@ impl<S: Stack> World<Zab<S>> {
         self.links.lists = ServerListRollout { absent: Some(absent), ..ServerListRollout::new(self.members.len(), list) };
     }
 
-    /// Makes one or two servers observers or voters.
+    /// Switches one or two servers between voter and observer.
     pub(super) fn change_lists(&mut self) {
         if !self.links.lists.remaining.is_empty() {
             return;
@@ -113,7 +113,7 @@ impl<S: Stack> World<Zab<S>> {
             return;
         }
         let voters: Vec<String> = list.voters.iter().map(|voter| format!("m{voter}")).collect();
-        self.fault(Fault::ServerListChange, || format!("from now on {} are to vote", voters.join(", ")));
+        self.fault(Fault::ServerListChange, || format!("new voters: {}", voters.join(", ")));
         self.checker.borrow_mut().configurations.push(list.clone());
         self.links.lists.target = list;
         self.links.lists.remaining = (0..self.members.len()).collect();
@@ -127,7 +127,7 @@ impl<S: Stack> World<Zab<S>> {
         self.after(Duration::from_millis(1), SimEvent::Link(LinkOrClientEvent::RestartNextServer));
     }
 
-    /// Restarts the next server with the new list.
+    /// Restarts the next server with the target membership.
     pub(super) fn restart_next_server(&mut self) {
         if self.phase != Phase::Chaos {
             return;
@@ -139,7 +139,7 @@ impl<S: Stack> World<Zab<S>> {
         self.after(pause, SimEvent::Link(LinkOrClientEvent::RestartNextServer));
     }
 
-    /// Restarts all remaining servers with the new list.
+    /// Restarts all remaining servers with the target membership.
     pub(super) fn finish_lists(&mut self) {
         self.links.lists.remaining.clear();
         for member in 0..self.members.len() {
@@ -149,12 +149,12 @@ impl<S: Stack> World<Zab<S>> {
 
     fn restart_with_target(&mut self, member: usize) {
         if self.links.lists.set_target(member) && self.members[member].process.is_some() {
-            self.trace.note(self.now, 22, || TraceLine::Fault(format!("m{} is restarted with the new list", member + 1)));
+            self.trace.note(self.now, 22, || TraceLine::Fault(format!("m{} is restarted with the new membership", member + 1)));
             self.crash(member, false);
         }
     }
 
-    /// A notification tells the receiver the sender's lists.
+    /// Delivers the memberships carried by a notification from `peer`.
     pub(super) fn hear_list(&mut self, member: usize, peer: usize) {
         let Some(sender) = &self.members[peer].process else { return };
         let lists = of(sender.protocol.consensus().core());
@@ -166,7 +166,7 @@ impl<S: Stack> World<Zab<S>> {
         process.protocol.consensus_mut().core_mut().hear_lists(id(peer), lists);
     }
 
-    /// Saves which earlier lists a server still needs.
+    /// Persists the earlier memberships that a server still needs.
     pub(super) fn save_earlier_lists(&mut self, member: usize) {
         let Some(process) = &self.members[member].process else { return };
         let earlier = process.protocol.consensus().core().earlier_lists();
@@ -174,17 +174,17 @@ impl<S: Stack> World<Zab<S>> {
         if kept.as_slice() != earlier {
             *kept = earlier.to_vec();
             let lists = describe(earlier);
-            self.trace.note(self.now, 23, || format!("m{} keeps earlier lists: {lists}", member + 1));
+            self.trace.note(self.now, 23, || format!("m{} retains earlier memberships: {lists}", member + 1));
         }
     }
 }
 
-/// All lists of a server, the current one first.
+/// All memberships of a server, the current one first.
 pub(super) fn of(server: &zab::Zab) -> Vec<Configuration> {
     std::iter::once(server.configuration()).chain(server.earlier_lists()).cloned().collect()
 }
 
-/// Describes the voters of each list.
+/// Formats the voters of each membership.
 fn describe(lists: &[Configuration]) -> String {
     let voters = |list: &Configuration| list.voters.iter().map(|voter| format!("m{voter}")).collect::<Vec<_>>().join(", ");
     let lists: Vec<String> = lists.iter().map(voters).collect();

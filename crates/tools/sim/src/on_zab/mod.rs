@@ -1,4 +1,4 @@
-//! Tests Zab: its settings, its connections, its storage and its own invariants.
+//! Zab as the system under test: settings, connections, storage and invariants.
 
 mod checked_tree;
 mod client_ports;
@@ -50,32 +50,31 @@ use zookeeper_storage::SyncedTemporarySnapshot;
 /// Zab with the state machine of a stack.
 pub(crate) struct Zab<S>(PhantomData<S>);
 
-/// The state machine above Zab, with its clients.
+/// The state machine on top of Zab, with its clients.
 pub(crate) trait Stack: Sized + 'static {
     /// The state machine.
     type Machine: InMemoryMachine;
-    /// Encodes its commands.
+    /// Codec for the state machine's commands.
     type Codec: replica::Codec<Machine = Self::Machine>;
     /// See [`SystemUnderTest::Clients`].
     type Clients: Default;
 
-    /// Creates the codec.
     fn codec() -> Self::Codec;
-    /// The number of the operation in an entry; 0 if it has none.
+    /// The entry's operation number, or 0 if it has none.
     fn op_of(entry: &Entry) -> u64;
-    /// Reads from an entry which servers there are from then on, if it changes them.
+    /// Decodes the new membership, if the entry is a reconfig.
     fn read_membership(entry: &Entry) -> Option<Membership>;
-    /// What the state machine is to know of the first list of servers.
+    /// Encodes the initial membership for the state machine.
     fn describe_list(_list: &Configuration) -> Bytes {
         Bytes::new()
     }
-    /// Whether the state machine knows that this list is in force.
+    /// Whether the state machine has this membership version as its active one.
     fn knows_list(_machine: &Self::Machine, _version: Position) -> bool {
         true
     }
     /// See [`SystemUnderTest::start_clients`].
     fn start_clients(_world: &mut World<Zab<Self>>) {}
-    /// See [`SystemUnderTest::answer_client`].
+    /// See [`SystemUnderTest::respond_to_client`].
     fn answer_client(_world: &mut World<Zab<Self>>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Zab<Self>>>) {}
     /// See [`SystemUnderTest::on_machine_events`].
     fn on_machine_events(
@@ -97,7 +96,7 @@ pub(crate) trait Stack: Sized + 'static {
     fn check_counts(_world: &World<Zab<Self>>) -> SmallMap<&'static str, u64> {
         SmallMap::new()
     }
-    /// One of the stack's own clients acts.
+    /// Runs the next action of a stack-specific client.
     fn on_stack_event(_world: &mut World<Zab<Self>>, _who: usize) {}
     /// Handles an event at a server's client port.
     fn on_port(_world: &mut World<Zab<Self>>, _at: usize, _life: u64, _what: EventAtClientPort) {}
@@ -179,8 +178,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn describe_config(config: &EnsembleSettings) -> String {
         let zab::Config { tick, init_limit, sync_limit, early_finalize, epoch_entries_max, .. } = &config.zab;
         format!(
-            "a tick of {} ms, initLimit {init_limit}, syncLimit {sync_limit}; early finalize {early_finalize}; an epoch has room for \
-             {epoch_entries_max} transactions{}",
+            "a tick of {} ms, initLimit {init_limit}, syncLimit {sync_limit}; early finalize {early_finalize}; at most \
+             {epoch_entries_max} transactions per epoch{}",
             tick.as_millis(),
             if config.observing.masters { "; followers serve the observers" } else { "" }
         )
@@ -268,7 +267,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn describe_start(found: &RecoveredState) -> String {
         let Promise { epoch, current, .. } = found.promise;
         format!(
-            "with acceptedEpoch {epoch}, currentEpoch {current}, a log from {} to {} and a snapshot of {}",
+            "with acceptedEpoch {epoch}, currentEpoch {current}, log from {} to {}, snapshot at {}",
             found.base, found.last, found.applied
         )
     }
@@ -362,7 +361,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn hears_without_link(world: &mut World<Zab<S>>, at: usize, of: usize, copy: &zab::Zab, message: &Message) -> bool {
-        // Notifications are only hints, and any process may send them. What counts goes to the leader over the quorum port.
+        // Notifications are only hints, and any process may send them. Authoritative messages go to the leader's quorum port.
         let votes = message.link() == LinkKind::Election;
         if votes {
             world.hear_lists(at, of, &lists::of(copy));
@@ -434,8 +433,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn promise_synced(_checker: &mut Checker<Zab<S>>, _member: usize, _promise: Promise) {}
 
     fn accepts_recovered_promise(synced: Promise, found: Promise, last: Position) -> bool {
-        // A server with a transaction of an epoch has the whole initial history of that epoch, so a start completes
-        // `currentEpoch.tmp`.
+        // A server with any transaction of an epoch has its entire initial history, so recovery completes `currentEpoch.tmp`.
         found.epoch >= synced.epoch && found.current == last.epoch
     }
 

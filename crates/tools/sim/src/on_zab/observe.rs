@@ -1,4 +1,4 @@
-//! How the checker handles a step of a ZooKeeper server.
+//! Checks each step of a ZooKeeper server.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -9,7 +9,6 @@ use consensus::{Consensus, NodeId, Output, Position, Role};
 use zab::{Decision, Message, Packet, StepDownReason};
 
 impl<S: Stack> Checker<Zab<S>> {
-    /// A server has taken a step.
     pub(super) fn on_step(
         &mut self,
         member: usize,
@@ -64,7 +63,7 @@ impl<S: Stack> Checker<Zab<S>> {
 
     fn on_send(&mut self, member: usize, to: NodeId, message: &Message) {
         let Some(to) = self.member_of(to).filter(|&to| to != member) else {
-            return self.violate(Invariant::NoCrash, format!("member {} sent to itself or to a stranger ({to})", member + 1));
+            return self.violate(Invariant::NoCrash, format!("member {} sent a message to itself or to an unknown member ({to})", member + 1));
         };
         let Message::Packet(packet) = message else { return };
         match packet {
@@ -93,12 +92,12 @@ impl<S: Stack> Checker<Zab<S>> {
         }
     }
 
-    /// Whether a member leads, or led at the start of the current step.
+    /// Whether a member is the leader, or was at the start of the current step.
     pub(super) fn is_or_was_leader(&self, member: usize) -> bool {
         self.members[member].is_leader() || self.members[member].protocol.led_before_step
     }
 
-    /// Whether a member is a follower that has this observer, or had it at the start of the current step.
+    /// Whether `member` is the observer master of `observer`, or was at the start of the current step.
     pub(super) fn is_master_of(&self, member: usize, observer: usize) -> bool {
         let record = &self.members[member].protocol;
         (record.is_master || record.was_master) && record.sent[observer].to_observer
@@ -112,7 +111,7 @@ impl<S: Stack> Checker<Zab<S>> {
         }
         (record.term, record.role) = (epoch, role);
         if epoch < before {
-            let what = format!("member {} went back from epoch {before} to {epoch}", member + 1);
+            let what = format!("epoch of member {} regressed from {before} to {epoch}", member + 1);
             self.violate(Invariant::NothingGoesBack, what);
         }
     }

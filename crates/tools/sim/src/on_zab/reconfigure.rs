@@ -1,6 +1,8 @@
-//! In some seeds the log changes the list of servers (`reconfig`): voters, observers, and servers on no list change places, the leader among them.
+//! Dynamic reconfiguration (`reconfig`), enabled for some seeds. Any server, including the leader, may become a voter, an
+//! observer or a non-member.
 //!
-//! The operator keeps to what a leader asks for: one change at a time, and a quorum of the new list that follows already.
+//! The operator respects the leader's preconditions: one change at a time, and a quorum of the new membership must already be
+//! following.
 
 use crate::fault::Fault;
 use crate::invariant::Invariant;
@@ -14,11 +16,11 @@ use replica::{Event, RequestToken};
 use std::time::Duration;
 use zab::{Membership, ReconfigSetup};
 
-/// So many lists are tried until one has a quorum.
+/// Number of random memberships tried to find one with a quorum.
 const DRAWS: u32 = 8;
 
 impl<S: Stack> World<Zab<S>> {
-    /// By which lists a server goes when it starts.
+    /// The memberships with which a server starts.
     pub(super) fn reconfiguration(&self, member: usize) -> Option<ReconfigSetup> {
         if !self.plan.config.reconfigures {
             return None;
@@ -31,7 +33,7 @@ impl<S: Stack> World<Zab<S>> {
         Some(ReconfigSetup { read: S::read_membership, present: kept.next().unwrap_or_else(first), pending: kept.collect() })
     }
 
-    /// They are on the disk before anything that follows from them is done.
+    /// Persists the memberships before any effect that depends on them is executed.
     pub(super) fn save_memberships(&mut self, member: usize) {
         let Some(process) = &self.members[member].process else { return };
         let memberships = process.protocol.consensus().core().memberships();
@@ -56,7 +58,7 @@ impl<S: Stack> World<Zab<S>> {
         }
     }
 
-    /// A client asks the leader for other servers.
+    /// Sends a random reconfig request to the leader.
     pub(super) fn reconfigure(&mut self) {
         let Some(leader) = self.leader() else { return };
         let Some(process) = &self.members[leader].process else { return };
@@ -75,7 +77,7 @@ impl<S: Stack> World<Zab<S>> {
         let Some(list) = drawn.into_iter().find(has_quorum) else { return };
         let configuration = list.configuration();
         let voters: Vec<String> = configuration.voters.iter().map(|voter| format!("m{voter}")).collect();
-        self.fault(Fault::ServerListChange, || format!("m{} is told that {} are to vote", leader + 1, voters.join(", ")));
+        self.fault(Fault::ServerListChange, || format!("reconfig at m{}, new voters: {}", leader + 1, voters.join(", ")));
         let op = self.workload.number_for_operator();
         let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
@@ -95,7 +97,7 @@ impl<S: Stack> World<Zab<S>> {
         list
     }
 
-    /// When all is calm the whole core goes by the same list, and by no other.
+    /// Checks that, in the calm phase, the whole core has the same active membership and none pending.
     pub(super) fn check_lists_in_calm(&mut self, core: &[usize]) {
         if !self.plan.config.reconfigures {
             return;
@@ -109,7 +111,7 @@ impl<S: Stack> World<Zab<S>> {
         if let Some(member) = core.iter().find(differs) {
             let goes_by: Vec<Position> = known(member).iter().map(|membership| membership.version).collect();
             let what = format!(
-                "all is calm, and m{} goes by the list of {}, but m{} by {goes_by:?}, or its tree does not know it",
+                "membership did not converge: m{} has version {}, but m{} has {goes_by:?} or an outdated tree",
                 core[0] + 1,
                 list.version,
                 member + 1
@@ -122,14 +124,14 @@ impl<S: Stack> World<Zab<S>> {
         self.links.lists.members.iter().flat_map(|known| &known.memberships)
     }
 
-    /// The list by which all will go in the end, as far as that is known.
+    /// The final membership, as far as it is known.
     pub(super) fn final_list(&self) -> Configuration {
         let in_force = self.links.lists.members.iter().filter_map(|known| known.memberships.first());
         let latest = in_force.max_by_key(|membership| membership.version).filter(|_| self.plan.config.reconfigures);
         latest.map_or_else(|| self.links.lists.target.clone(), |membership| membership.configuration.clone())
     }
 
-    /// That list, and all by which some server goes.
+    /// The final membership and all those used by some server.
     pub(super) fn counted_lists(&self) -> Vec<Configuration> {
         if !self.plan.config.reconfigures {
             return self.links.lists.counted();
@@ -138,7 +140,7 @@ impl<S: Stack> World<Zab<S>> {
         std::iter::once(self.final_list()).chain(kept).collect()
     }
 
-    /// Whether some server goes by another list than the others, or by two.
+    /// Whether any server has a different or additional membership.
     pub(super) fn is_changing_list(&self) -> bool {
         if !self.plan.config.reconfigures {
             return self.links.lists.is_changing();

@@ -1,41 +1,42 @@
-//! What the checker records for Zab only.
+//! Zab-specific checker state.
 
 use crate::history::EntryRecord;
 use consensus::{Configuration, NodeId, Position, SmallMap};
 use std::collections::{HashMap, HashSet};
 
-/// The record of the cluster.
+/// Cluster-wide state.
 #[derive(Debug, Default)]
 pub(crate) struct ZabCheckerState {
     /// (epoch, leader): the length of the epoch's initial history, and its last entry.
     pub(super) initial: HashMap<(u64, NodeId), (u64, Option<EntryRecord>)>,
-    /// (epoch, leader, server): the server has acknowledged NEWLEADER, with that history on its disk.
+    /// (epoch, leader, server) of each NEWLEADER ack sent with the initial history synced.
     pub(super) acknowledged: HashSet<(u64, NodeId, NodeId)>,
-    /// How often an epoch ran out of zxids.
+    /// Number of epochs that ran out of zxids.
     pub(super) epochs_full: u64,
-    /// If the log changes the list of servers: the one in force by what is committed.
+    /// The latest committed membership, if `reconfig` is enabled.
     pub(super) in_force: Option<Configuration>,
-    /// Each list that any server ever went by, by its version.
+    /// Every membership that any server has used, by version.
     pub(super) lists: SmallMap<Position, Configuration>,
 }
 
-/// The record of a member.
+/// Per-member state.
 #[derive(Debug)]
 pub(crate) struct ZabMemberCheckerState {
-    /// As a leader: what it has sent to each member over the current connection.
+    /// Leader only: progress of the current connection to each learner.
     pub(super) sent: Vec<SentToLearner>,
-    /// As a learner: what it has received and sent over the current connection.
+    /// Learner only: progress of the current connection to the leader.
     pub(super) sync: ReceivedFromLeader,
-    /// It led at the start of the current step. If it stops in this step, some of its messages may still be a leader's.
+    /// Whether the member was leader at the start of the step. It may still send leader messages in the step in which it steps
+    /// down.
     pub(super) led_before_step: bool,
-    /// It may serve observers in its leader's place, and the same at the start of the current step.
+    /// Whether the member is an observer master now, and whether it was at the start of the step.
     pub(super) is_master: bool,
     pub(super) was_master: bool,
-    /// As a leader: the epoch that it has established.
+    /// Leader only: the established epoch.
     pub(super) established_epoch: u64,
 }
 
-/// What a leader has sent to a learner.
+/// Tracks the packets that a leader has sent to a learner.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SentToLearner {
     /// The learner is an observer.
@@ -49,12 +50,12 @@ pub(super) struct SentToLearner {
     pub(super) committed: Position,
 }
 
-/// What a learner has received from its leader, and acknowledged.
+/// Tracks the history that a learner has received and acknowledged.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ReceivedFromLeader {
     /// The last position that the leader has sent.
     pub(super) history_end: Option<Position>,
-    /// The same, at the time of NEWLEADER.
+    /// The value of `history_end` when NEWLEADER arrived.
     pub(super) history_at_new_leader: Option<Position>,
     /// The last acknowledged position.
     pub(super) acknowledged: Position,

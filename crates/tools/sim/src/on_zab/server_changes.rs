@@ -1,4 +1,4 @@
-//! Clients of ZooKeeper change the list of servers (`reconfig`): servers come and go, and change between voter and observer.
+//! `reconfig` requests from session clients, which add and remove servers and switch them between voter and observer.
 
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
@@ -8,11 +8,10 @@ use consensus::{Chance, Configuration, NodeId};
 use znodes::{ErrorCode, Reconfig};
 use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, servers};
 
-/// A change of the server list that a client requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct RequestedReconfig {
     leaves: Option<NodeId>,
-    /// Who comes, or gets another part, and whether it only observes.
+    /// The server that joins or changes role, and whether it becomes an observer.
     joins: Option<(NodeId, bool)>,
 }
 
@@ -28,14 +27,14 @@ impl RequestedReconfig {
         }
     }
 
-    /// As the client says it.
+    /// Builds the client request.
     pub(super) fn request(self) -> Reconfig {
         let joining = self.joins.map(|(id, observer)| format!("server.{id}={}", server(id, observer)));
         Reconfig { joining, leaving: self.leaves.map(|id| id.to_string()), members: None, from_version: -1 }
     }
 }
 
-/// Whether this is a reason to refuse a list, and no fault.
+/// Whether `code` is a legitimate rejection of a reconfig.
 pub(super) fn is_refusal(code: i32) -> bool {
     [ErrorCode::ReconfigInProgress, ErrorCode::NewConfigNoQuorum, ErrorCode::BadArguments].map(ErrorCode::number).contains(&code)
 }
@@ -46,7 +45,7 @@ fn server(id: NodeId, observer: bool) -> Server {
     Server { addresses: vec![QuorumAndElectionAddress { host, quorum_port: 2888, election_port: 3888 }], observer, client }
 }
 
-/// A list as ZooKeeper has it.
+/// Converts a configuration to ZooKeeper's representation.
 pub(super) fn ensemble(configuration: &Configuration) -> Ensemble {
     let voters = configuration.voters.iter().map(|&id| (id, server(id, false)));
     let observers = configuration.learners.iter().map(|&id| (id, server(id, true)));
@@ -54,7 +53,8 @@ pub(super) fn ensemble(configuration: &Configuration) -> Ensemble {
 }
 
 impl World<Zab<ZooKeeperStack>> {
-    /// Shows a leader's tree the ensemble, as the server does before each event. After the chaos nobody changes it any more.
+    /// Provides the ensemble state to the leader's tree, as the server does before each event. Blocks further reconfigs after the
+    /// chaos phase.
     pub(super) fn show_servers(&mut self, member: usize) {
         let is_calm = self.phase != Phase::Chaos;
         let Some(process) = self.members[member].process.as_mut().filter(|_| self.plan.config.reconfigures) else { return };

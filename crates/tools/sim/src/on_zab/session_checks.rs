@@ -1,12 +1,13 @@
-//! Checks the answers and events that the session clients receive.
+//! Checks the replies and events that the session clients receive.
 //!
-//! - Answers come in the order of the requests. Requests after the end of a session get none.
-//! - No request is rejected for load. A pipelined write is applied only if those before it were, even if the client sees no response.
-//! - The zxid in answers never goes back, whichever server the client uses.
-//! - An event comes before every answer with its zxid, and before every read that shows the change. That also holds for a client that
-//!   has changed its server and has renewed its watch.
-//! - A read of a register shows it as it was at the zxid of the answer.
-//! - A client reads its own writes: its own nodes have the version that it gave them, and its ephemeral nodes exist as long as its
+//! - Replies arrive in request order. Requests sent after a session has ended get none.
+//! - No request is rejected due to overload. A pipelined write is applied only if its predecessors were, even if the client sees
+//!   no reply.
+//! - The zxid in replies never decreases, whichever server the client uses.
+//! - An event precedes every reply with its zxid and every read that reflects the change, even if the client has switched servers
+//!   and restored its watch.
+//! - A register read returns the state at the reply's zxid.
+//! - A client reads its own writes: its nodes have the versions that it wrote, and its ephemeral nodes last as long as its
 //!   session.
 
 use super::Zab;
@@ -24,7 +25,7 @@ use zookeeper_wire::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, Repl
 type CheckError = (Invariant, String);
 
 impl World<Zab<ZooKeeperStack>> {
-    /// A client reads the frames that have arrived.
+    /// Processes the frames in a client's inbox.
     pub(super) fn read(&mut self, client: usize) {
         while let Some(connection) = &mut self.clients.session_clients[client].connection {
             let next = frame(&mut connection.inbox, FRAME_LIMIT);
@@ -37,7 +38,7 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    /// A server has applied a transaction. If that concerns a node of a burst, the burst's previous persistent node must exist.
+    /// Checks that, when a transaction touches a node of a burst, the burst's previous persistent node exists.
     pub(super) fn check_write_order(&mut self, member: usize, events: &[Event]) {
         for event in events {
             let (Event::Node { path, .. }, Some(process)) = (event, &self.members[member].process) else { continue };
@@ -49,7 +50,7 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    /// The first frame from the server.
+    /// Handles the first frame from the server.
     fn on_connect_response(&mut self, client: usize, frame: &Bytes) {
         let response = ConnectResponse::decode(frame).expect("the first frame is a connect response");
         if response.session == 0 {
@@ -68,10 +69,10 @@ impl World<Zab<ZooKeeperStack>> {
         let op = it.pending.front().map(|pending| pending.op);
         let heard = decode(frame, |_| op).expect("the server sends valid responses");
         let (word, now) = (client as u64 ^ frame.len() as u64, self.now);
-        self.trace.note(now, word << 8 | 17, || format!("client {client} hears in session {:x}: {heard:?}", it.session));
+        self.trace.note(now, word << 8 | 17, || format!("client {client} receives in session {:x}: {heard:?}", it.session));
         let (what, told) = match heard {
             FrameFromServer::Event { zxid, path, .. } => ("watch events", it.on_event(zxid, &path)),
-            FrameFromServer::Reply { xid, zxid, reply } => ("answers", it.on_reply(xid, zxid, reply)),
+            FrameFromServer::Reply { xid, zxid, reply } => ("responses", it.on_reply(xid, zxid, reply)),
         };
         *self.clients.check_counts.get_or_default(what) += 1;
         match told {
@@ -83,7 +84,7 @@ impl World<Zab<ZooKeeperStack>> {
 }
 
 impl SessionClient {
-    /// Some server has applied a transaction. The first to do so is ahead of all others.
+    /// Records the zxid of a change to the client's register when the first server applies it.
     pub(super) fn note_changes(&mut self, position: Position, events: &[Event]) {
         let zxid = position.zxid() as i64;
         let is_register = |event: &Event| matches!(event, Event::Node { path, .. } if **path == *self.register);
@@ -92,33 +93,33 @@ impl SessionClient {
         }
     }
 
-    /// An answer that names `zxid` shows the register as `written` has left it.
+    /// Checks that `mzxid` is the register's last change as of the reply's `zxid`.
     fn check_moment(&self, zxid: i64, written: i64) -> Result<(), CheckError> {
         let last = self.changes.iter().rfind(|&&change| change <= zxid).copied().unwrap_or(0);
         if written == last {
             return Ok(());
         }
-        let what = format!("at 0x{zxid:x} {} was as of 0x{last:x}, and it was shown as of 0x{written:x}", self.register);
+        let what = format!("read of {} at 0x{zxid:x} returned mzxid 0x{written:x}, expected 0x{last:x}", self.register);
         Err((Invariant::ReadsMatchTheirZxid, what))
     }
 
-    /// A watch event. Returns whether the session is still open.
+    /// Checks a watch event. Returns whether the session is still open.
     fn on_event(&mut self, zxid: i64, path: &str) -> Result<bool, CheckError> {
         let told = self.connection.as_ref().map_or(0, |connection| connection.newest_zxid);
         // Events from before the watch was renewed have no zxid.
         if zxid > 0 && zxid <= told {
-            let what = format!("an answer had named 0x{told:x} when it was told that {path} changed at 0x{zxid:x}");
+            let what = format!("event for {path} at 0x{zxid:x} arrived after a reply at 0x{told:x}");
             return Err((Invariant::WatchesComeFirst, what));
         }
         self.watches &= path != self.register;
         Ok(true)
     }
 
-    /// An answer to a request. Returns whether the session is still open.
+    /// Checks a reply. Returns whether the session is still open.
     fn on_reply(&mut self, xid: i32, zxid: i64, reply: Result<ReplyBody, i32>) -> Result<bool, CheckError> {
         let pending = self.pending.pop_front().filter(|pending| pending.xid == xid);
         let Some(PendingRequest { operation, .. }) = pending else {
-            let what = format!("request {xid} was answered out of its turn, before {:?}", self.pending.front());
+            let what = format!("reply to request {xid} arrived out of order, before {:?}", self.pending.front());
             return Err((Invariant::AnswersSurvive, what));
         };
         if zxid > 0 {
@@ -127,10 +128,10 @@ impl SessionClient {
         if let Some(connection) = &mut self.connection {
             connection.newest_zxid = connection.newest_zxid.max(zxid);
         }
-        // Index 0 is the beginning of an epoch and no transaction. Only leaders name it.
+        // Index 0 marks the start of an epoch, not a transaction. Only leaders report it.
         if Position::from_zxid(zxid as u64).index > 0 {
             if zxid < self.seen_zxid {
-                let what = format!("it had seen 0x{:x}, and was told of 0x{zxid:x}", self.seen_zxid);
+                let what = format!("zxid regressed from 0x{:x} to 0x{zxid:x}", self.seen_zxid);
                 return Err((Invariant::ReadsNeverGoBack, what));
             }
             self.seen_zxid = zxid;
@@ -148,7 +149,7 @@ impl SessionClient {
             Ok(_) => None,
             Err(code) if ends_session(code) => return Ok(false),
             Err(code) if code == ErrorCode::ThrottledOp.number() => {
-                return Err((Invariant::WritesKeepOrder, format!("{operation:?} was rejected for load")));
+                return Err((Invariant::WritesKeepOrder, format!("{operation:?} was rejected due to overload")));
             }
             Err(_) if matches!(operation, SessionOperation::CreateAndForget { .. }) => return Ok(true),
             Err(code) if matches!(operation, SessionOperation::Reconfigure(_)) && is_refusal(code) => return Ok(true),
@@ -186,12 +187,12 @@ impl SessionClient {
     /// Checks a read of the client's register.
     fn on_register_read(&mut self, watch: bool, version: i32) -> Result<bool, CheckError> {
         let known = self.version;
-        let found = || format!("it knew version {known} of {}, and found version {version}", self.register);
+        let found = || format!("read version {version} of {} after version {known}", self.register);
         if version < known {
             return Err((Invariant::ReadsNeverGoBack, found()));
         }
         if version > known && self.watches {
-            return Err((Invariant::WatchesComeFirst, found() + " without a word from its watch"));
+            return Err((Invariant::WatchesComeFirst, found() + " without a watch event"));
         }
         self.version = version;
         self.watches |= watch;
@@ -199,7 +200,7 @@ impl SessionClient {
     }
 
     fn unexpected_answer(&self, operation: SessionOperation, told: &dyn std::fmt::Debug) -> CheckError {
-        let what = format!("in session {:x} it knew {:?}, wished {operation:?} and was told {told:?}", self.session, self.nodes);
+        let what = format!("unexpected reply {told:?} to {operation:?} in session {:x} with nodes {:?}", self.session, self.nodes);
         (Invariant::AnswersSurvive, what)
     }
 }

@@ -1,7 +1,7 @@
-//! Clients that speak ZooKeeper's protocol. Each has a session, creates nodes that no other client changes, and watches a
-//! register. Clients disappear, move to other servers, and close their sessions or do not.
+//! Clients that use the ZooKeeper wire protocol. Each has a session, creates nodes that no other client modifies, and watches a
+//! register. Clients may switch servers, close their session, or disappear without closing it.
 //!
-//! [`super::session_checks`] checks what they receive.
+//! [`super::session_checks`] checks their replies and events.
 
 use super::checked_tree::{ZooKeeperStack, path};
 use super::client_ports::{AFTER_CLOSE, ClientPort, EventAtClientPort};
@@ -26,7 +26,7 @@ pub(crate) struct SessionClientsAndPorts {
     pub(super) chance: Chance,
     /// Counts requests and connections.
     count: u64,
-    /// How often each check was made.
+    /// Number of times each check ran.
     pub(super) check_counts: SmallMap<&'static str, u64>,
 }
 
@@ -42,32 +42,31 @@ impl Default for SessionClientsAndPorts {
     }
 }
 
-/// A client with a session.
 #[derive(Debug, Default)]
 pub(super) struct SessionClient {
-    /// Its session; 0 if it has none.
+    /// Session id, or 0 if there is none.
     pub(super) session: i64,
     timeout: i32,
     pub(super) connection: Option<ClientConnection>,
-    /// The xid of its last request.
+    /// The xid of the last request.
     xid: i32,
-    /// Its unanswered requests in order, and when it last sent something.
+    /// Pending requests, oldest first.
     pub(super) pending: VecDeque<PendingRequest>,
     pub(super) since: Instant,
-    /// The zxid of the last answer. A server that has applied less must reject this client.
+    /// The zxid of the last reply. A server that has applied less must reject this client.
     pub(super) last_zxid: i64,
-    /// The newest transaction that an answer has named.
+    /// Highest transaction zxid seen in a reply.
     pub(super) seen_zxid: i64,
-    /// Its own nodes: path, known version, and whether it is ephemeral.
+    /// Nodes owned by this client: (path, expected version, is ephemeral).
     pub(super) nodes: Vec<(String, i32, bool)>,
-    /// The register that it reads, and the newest version that it has seen.
+    /// Path of the register that the client reads. `version` is the newest version seen.
     pub(super) register: String,
     pub(super) version: i32,
-    /// It has a watch on the register, and was not told of a change since.
+    /// Whether a watch on the register is set and has not fired.
     pub(super) watches: bool,
-    /// The zxids at which the register has changed, at any server. Only the checks know them.
+    /// The zxids of all changes to the register, on any server. Used only by the checks.
     pub(super) changes: Vec<i64>,
-    /// So many of its next actions are reads without a watch, in quick succession.
+    /// Remaining number of rapid reads without a watch.
     quick_reads: u8,
 }
 
@@ -76,20 +75,18 @@ pub(super) struct SessionClient {
 pub(super) struct ClientConnection {
     /// The server, the server's incarnation, and the id of the connection there.
     pub(super) to: (usize, u64, ConnectionId),
-    /// The server has answered the first frame.
+    /// The connect response has arrived.
     pub(super) is_open: bool,
-    /// The server has closed it.
     pub(super) has_ended: bool,
-    /// Data that has arrived and is not read yet. Some clients read late.
+    /// Received but unread data. Some clients delay reading.
     pub(super) inbox: BytesMut,
     reads_late: bool,
-    /// When the last data that was sent arrives.
+    /// Arrival time of the most recently sent data.
     arrives: Instant,
-    /// The newest zxid of the answers on this connection.
+    /// Highest zxid in a reply on this connection.
     pub(super) newest_zxid: i64,
 }
 
-/// An unanswered request.
 #[derive(Debug)]
 pub(super) struct PendingRequest {
     pub(super) xid: i32,
@@ -97,7 +94,6 @@ pub(super) struct PendingRequest {
     pub(super) operation: SessionOperation,
 }
 
-/// What a client requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum SessionOperation {
     Ping,
@@ -120,9 +116,8 @@ pub(super) enum SessionOperation {
     CreateAndForget {
         index: u64,
     },
-    /// Changes the list of servers.
+    /// Changes the membership.
     Reconfigure(RequestedReconfig),
-    /// The end of its session.
     CloseSession,
     /// A request after the session was closed, as from another thread of the client.
     AfterClose,
@@ -164,7 +159,7 @@ impl World<Zab<ZooKeeperStack>> {
         if self.clients_stopped {
             return;
         }
-        // Relays answer reads of what was read before, also while the server's thread stalls.
+        // Relays serve repeated reads even while the server thread is stalled.
         let quick_reads = self.clients.session_clients[client].quick_reads;
         let begins_reading = quick_reads == 0 && self.has_client_threads() && self.clients.chance.one_in(1, 3);
         self.clients.session_clients[client].quick_reads = if begins_reading { 8 } else { quick_reads.saturating_sub(1) };
@@ -193,7 +188,7 @@ impl World<Zab<ZooKeeperStack>> {
         self.send_all(client, &[read]);
     }
 
-    /// The session is over, or the client gives it up.
+    /// Discards a session that has ended or is being abandoned.
     pub(super) fn reset_session(&mut self, client: usize) {
         self.close_connection(client);
         let it = &mut self.clients.session_clients[client];
@@ -202,7 +197,7 @@ impl World<Zab<ZooKeeperStack>> {
         it.pending.clear();
     }
 
-    /// The connection is lost. A part of the data on its way may have arrived.
+    /// Drops the connection. A prefix of the in-flight data may still be received.
     fn lose_connection(&mut self, client: usize) {
         if let Some(connection) = &mut self.clients.session_clients[client].connection {
             let arrived = self.clients.chance.below(connection.inbox.len() as u64 + 1) as usize;
@@ -261,7 +256,7 @@ impl World<Zab<ZooKeeperStack>> {
         self.send_bytes(client, bytes);
     }
 
-    /// Sends data. It arrives in order.
+    /// Sends data, preserving order.
     fn send_bytes(&mut self, client: usize, bytes: BytesMut) {
         let pause = self.clients.chance.between(Duration::from_micros(20), Duration::from_millis(2));
         let it = &mut self.clients.session_clients[client];
@@ -315,25 +310,25 @@ impl World<Zab<ZooKeeperStack>> {
         self.send_bytes(client, bytes);
     }
 
-    /// Adds many requests without waiting for answers, as when a client with many threads ends.
+    /// Pipelines a burst of requests, as when a multithreaded client shuts down.
     fn add_burst(&mut self, client: usize, bytes: &mut BytesMut) {
         let count = [0, 3, 40][self.clients.chance.below(3) as usize];
         (0..count).for_each(|index| self.add_request(client, SessionOperation::CreateAndForget { index }, bytes));
     }
 
-    /// The client disappears, and leaves its session and its open requests.
+    /// Abandons the client's session and pending requests.
     fn disappear(&mut self, client: usize) {
         let mut bytes = BytesMut::new();
         self.add_burst(client, &mut bytes);
         self.send_bytes(client, bytes);
         if self.clients.chance.one_in(1, 2) {
-            // The server does not learn it either.
+            // Vanish without closing the connection.
             self.clients.session_clients[client].connection = None;
         }
         self.reset_session(client);
     }
 
-    /// Closes the session after all these requests, and before those that other threads still send.
+    /// Closes the session in the middle of a burst, as if other client threads were still sending.
     fn close_session(&mut self, client: usize) {
         let mut bytes = BytesMut::new();
         self.add_burst(client, &mut bytes);
@@ -355,7 +350,7 @@ impl World<Zab<ZooKeeperStack>> {
         self.send_to_port(arrives.since(self.now), member, incarnation, EventAtClientPort::AfterClose(id, behind));
     }
 
-    /// Encodes a request, and remembers it.
+    /// Encodes a request and adds it to the pending queue.
     fn add_request(&mut self, client: usize, operation: SessionOperation, bytes: &mut BytesMut) {
         self.clients.count += 1;
         let count = self.clients.count;
@@ -405,7 +400,7 @@ impl World<Zab<ZooKeeperStack>> {
         it.pending.push_back(PendingRequest { xid: call.xid, op: call.op, operation });
     }
 
-    /// Data arrives at a client, unless it has left.
+    /// Delivers data to a client, unless it has disconnected.
     pub(super) fn receive(&mut self, client: usize, from: (usize, u64, ConnectionId), bytes: &[u8]) {
         let connection = self.clients.session_clients[client].connection.as_mut().filter(|connection| connection.to == from);
         let Some(connection) = connection else { return };
@@ -415,7 +410,6 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    /// The server has closed the connection.
     pub(super) fn end(&mut self, client: usize, from: (usize, u64, ConnectionId)) {
         if let Some(connection) =
             self.clients.session_clients[client].connection.as_mut().filter(|connection| connection.to == from)
@@ -425,7 +419,7 @@ impl World<Zab<ZooKeeperStack>> {
     }
 }
 
-/// For a node of a burst: the last persistent node that was requested before it.
+/// The last persistent node requested before `path` in the same burst.
 pub(super) fn predecessor(path: &str) -> Option<String> {
     let (burst, index) = path.strip_prefix("/m")?.split_once('-')?;
     let (burst, index): (u64, u64) = (burst.parse().ok()?, index.parse().ok()?);

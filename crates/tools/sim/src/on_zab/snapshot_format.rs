@@ -19,9 +19,9 @@ use zab::Membership;
 #[derive(Debug)]
 pub(crate) struct RegistersAsZnodesFormat;
 
-/// Bytes of a node's ACL and stat.
+/// Encoded size of a node's ACL and stat.
 const STAT_BYTES: usize = 8 + 60;
-/// Bytes of a register's path.
+/// Length of a register's path.
 const PATH_BYTES: usize = 7;
 
 /// Writes a node with eight bytes of data.
@@ -94,7 +94,7 @@ fn buffer(rest: &mut Bytes) -> Option<Bytes> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RegisterTxnCodec;
 
-/// Bytes of a transaction's header.
+/// Size of a transaction header.
 const HEADER_BYTES: usize = 32;
 /// The type of a setData transaction.
 const SET_DATA: u32 = 5;
@@ -102,19 +102,19 @@ const SET_DATA: u32 = 5;
 impl RegisterTxnCodec {
     fn read(data: &Bytes) -> Result<(Position, Command), Undecodable> {
         if data.len() < HEADER_BYTES {
-            return Err(Undecodable("no transaction: too short".into()));
+            return Err(Undecodable("invalid transaction: too short".into()));
         }
         let zxid = (&data[12..20]).get_u64();
         Ok((Position::from_zxid(zxid), RegisterMapCodec::read(&data[HEADER_BYTES..])?))
     }
 }
 
-/// The number of the operation in an entry; 0 if it has none.
+/// The entry's operation number, or 0 if it has none.
 pub(super) fn op_of(entry: &Entry) -> u64 {
     entry.data.first_chunk().map_or(0, |session| u64::from_be_bytes(*session))
 }
 
-/// The membership that an entry brings, if it changes the servers.
+/// Decodes the new membership, if the entry is a reconfig.
 pub(super) fn read_membership(entry: &Entry) -> Option<Membership> {
     let list = RegisterMapCodec::read_servers(entry.data.get(HEADER_BYTES..)?)?;
     Some(Membership { version: entry.position, configuration: list.configuration(), text: Bytes::new() })
@@ -150,7 +150,7 @@ impl Codec for RegisterTxnCodec {
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
         let (position, command) = RegisterTxnCodec::read(&entry.data)?;
         if position != entry.position {
-            return Err(Undecodable(format!("the transaction at {} says that it stands at {position}", entry.position)));
+            return Err(Undecodable(format!("transaction at {} has mismatched zxid {position}", entry.position)));
         }
         Ok(DecodedEntry { id: Some(RequestId(u128::from(command.op))), command: Some(command) })
     }

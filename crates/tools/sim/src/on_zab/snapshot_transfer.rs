@@ -1,4 +1,4 @@
-//! Sends a snapshot from a leader to its learner, in order with the other packets. It arrives completely or not at all.
+//! Sends a snapshot from a leader to a learner, in order with the other packets. Delivery is all-or-nothing.
 
 use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::{Stack, Zab};
@@ -10,14 +10,14 @@ use zab::{Message, Packet};
 use zookeeper_storage::SnapshotError;
 
 impl<S: Stack> World<Zab<S>> {
-    /// Sends the snapshot that the message names.
+    /// Sends the snapshot identified by `message`.
     pub(super) fn send_snapshot(&mut self, from: usize, to: usize, message: Message) {
         let Message::Packet(Packet::Snapshot { position }) = message else {
             return self
-                .violate(crate::Invariant::MessagesAreLegal, format!("member {} sends no snapshot: {message:?}", from + 1));
+                .violate(crate::Invariant::MessagesAreLegal, format!("member {} sent a snapshot without a SNAP packet: {message:?}", from + 1));
         };
         let Some((conn, end)) = self.links.slot(from, to, LinkKind::Quorum) else {
-            // The process was already told that the link is lost.
+            // The process was already notified of the lost link.
             return;
         };
         let incarnation = self.members[from].incarnation;
@@ -30,7 +30,7 @@ impl<S: Stack> World<Zab<S>> {
             Err(error) => return self.read_failed(from, &error),
         };
         self.trace.note(self.now, (from << 8 | to << 16 | 14) as u64, || {
-            format!("m{} sends m{} a snapshot of {position}, {} bytes", from + 1, to + 1, bytes.len())
+            format!("m{} sends m{} the snapshot at {position}, {} bytes", from + 1, to + 1, bytes.len())
         });
         let slow = if self.chance.one_in(1, 5) { 2_000 } else { 50 };
         let extra = self.chance.between(Duration::from_millis(1), Duration::from_millis(slow));
@@ -43,14 +43,14 @@ impl<S: Stack> World<Zab<S>> {
     }
 
     pub(super) fn on_snapshot_sent(&mut self, conn: usize, end: usize, member: usize, incarnation: u64, delivered: bool) {
-        // The process does not wait for this after it has lost the link.
+        // After losing the link, the process no longer expects a result.
         if self.is_running(member, incarnation) && self.links.end(conn, end).state == EndState::Up {
             let to = self.links.end(conn, 1 - end).member;
             self.step(member, Input::SnapshotSent { to: id(to), delivered });
         }
     }
 
-    /// The data has arrived: writes it, and syncs it after some time. Later messages on the connection wait.
+    /// Writes a received snapshot and schedules its sync. Later messages on the connection wait for the sync.
     pub(super) fn take_snapshot(
         &mut self,
         conn: usize,
@@ -88,12 +88,12 @@ impl<S: Stack> World<Zab<S>> {
         self.process(member).arrived_snapshot = Some(sealed);
         let from = self.links.end(conn, 1 - end).member;
         self.trace
-            .note(self.now, (from << 8 | member << 16 | 22) as u64, || format!("m{} has m{}'s snapshot", member + 1, from + 1));
+            .note(self.now, (from << 8 | member << 16 | 22) as u64, || format!("m{} received a snapshot from m{}", member + 1, from + 1));
         self.step(member, Input::SnapshotArrived { from: id(from), message });
         self.deliver_arrived(conn, end, member);
     }
 
-    /// The process does not want the snapshot that arrived.
+    /// Discards a received snapshot that the process did not accept.
     pub(super) fn discard_sealed(&mut self, member: usize) {
         if let Some(sealed) = self.process(member).arrived_snapshot.take()
             && let Err(fault) = sealed.discard()
@@ -110,7 +110,6 @@ impl<S: Stack> World<Zab<S>> {
     }
 }
 
-/// Joins all chunks.
 pub(super) fn join(chunks: Vec<Bytes>) -> Bytes {
     let mut whole = BytesMut::new();
     for chunk in chunks {

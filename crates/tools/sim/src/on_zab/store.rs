@@ -1,4 +1,4 @@
-//! The storage of a ZooKeeper server: the log and the snapshots, in ZooKeeper's own files.
+//! The storage of a ZooKeeper server: transaction log and snapshots, in ZooKeeper's file formats.
 
 use crate::invariant::Invariant;
 use crate::invariant::durable::RecoveredState;
@@ -16,10 +16,9 @@ use zookeeper_storage::{
     SnapshotWriter, Snapshots, SyncedTemporarySnapshot,
 };
 
-/// The file by which an operator marks an empty folder as that of a new server.
+/// Marker file with which an operator declares an empty data directory to be a new server.
 const INITIALIZE: &str = "initialize";
 
-/// The storage of a ZooKeeper server.
 pub(crate) struct ZabStore {
     log: Log,
     reader: LogReader,
@@ -34,7 +33,7 @@ pub(crate) struct ZabStore {
 }
 
 impl ZabStore {
-    /// Reads the whole snapshot of `position`, to send it to a learner.
+    /// Reads the entire snapshot at `position` for sending to a learner.
     pub(super) fn read_for_sending(&mut self, position: Position) -> Result<Bytes, SnapshotError> {
         let mut reader = self.snapshots.open_for_sending(position)?;
         let mut chunks = Vec::new();
@@ -51,7 +50,7 @@ impl ZabStore {
         }
         let mut receiving = self.snapshots.receive(from, position)?;
         let progress = receiving.write(bytes)?;
-        assert!(progress.whole && progress.taken == bytes.len(), "a snapshot says where it ends: {progress:?}");
+        assert!(progress.whole && progress.taken == bytes.len(), "receiver must detect the end of the snapshot: {progress:?}");
         self.receiving = Some(receiving);
         Ok(())
     }
@@ -147,7 +146,7 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
     };
     let zookeeper_storage::OpenedStoreParts { recovered, log, newest, snapshots, lock, .. } = store;
     let reader = log.reader();
-    // All entries, to compare the disk with what was written.
+    // Read all entries, to verify them against those written.
     let entries = match reader.read(recovered.base.zxid(), recovered.last.zxid(), usize::MAX) {
         Ok(entries) => entries,
         Err(fault) => {
@@ -188,7 +187,7 @@ fn open_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, error: &OpenE
         OpenError::Fault(fault) | OpenError::Log(LogError::Fault(fault)) | OpenError::Snapshot(SnapshotError::Fault(fault)) => {
             world.start_failed(member, fault)
         }
-        // No synced data was damaged, so this must not happen.
+        // No synced data was corrupted, so recovery must succeed.
         other => world.violate(Invariant::SyncedBeforeSaid, format!("member {} cannot start: {other}", member + 1)),
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct KeyspaceRequest {
     pub(crate) command: Command,
 }
 
-/// Digests are compared only at every so many entries, because they are slow to compute.
+/// Number of entries between digest comparisons. Digests are expensive to compute.
 const DIGEST_EVERY: u64 = 32;
 
 /// The keyspace of a member.
@@ -34,7 +34,7 @@ pub(crate) struct CheckedKeyspace {
     listener: Option<Rc<dyn ApplyListener>>,
     keyspace_checker: SharedKeyspaceChecker,
     now: Instant,
-    /// Ids for the commands that the leader issues because of timers.
+    /// Generates ids for the leader's timer-driven commands.
     ids: Option<RequestIdGenerator>,
     lease_audit: LeaseAudit,
     in_progress: Option<ApplyInProgress>,
@@ -46,11 +46,11 @@ struct ApplyInProgress {
     request: KeyspaceRequest,
     /// The newest revision before the command.
     before: i64,
-    /// How many values had been read before this part.
+    /// Number of values read before this part.
     values_read: u64,
 }
 
-/// Only one key is deleted at a time, so that many commands stop half way.
+/// Small, so that many deletes are applied in several parts.
 const KEYS_PER_PART: usize = 2;
 
 impl CheckedKeyspace {
@@ -70,17 +70,17 @@ impl CheckedKeyspace {
         }
     }
 
-    /// Reports everything that is applied to the keyspace checker, too.
+    /// Sets the keyspace checker, which also observes every applied entry.
     pub(super) fn set_checker(&mut self, keyspace_checker: SharedKeyspaceChecker) {
         self.keyspace_checker = keyspace_checker;
     }
 
-    /// These are the members until the machine has a list of them.
+    /// Sets the membership that applies until the state machine has recorded one.
     pub(super) fn set_founders(&mut self, founders: Configuration) {
         self.founders = founders;
     }
 
-    /// Whether the machine is intact. After a failed read of its data file its answers do not count.
+    /// False after a failed read of the data file, which invalidates the state machine's responses.
     fn is_intact(&self) -> bool {
         self.inner.values().is_whole()
     }
@@ -91,8 +91,8 @@ impl CheckedKeyspace {
         }
     }
 
-    /// Checks that no values were read for a request that the index can answer. Reading them all would keep everybody else
-    /// waiting: in etcd, leaders lose their leadership that way.
+    /// Checks that no values were read for a request that the index can serve. Reading them would block all other requests, which
+    /// in etcd can cost the leader its leadership.
     fn check_values_read(&self, before: u64, what: &dyn fmt::Debug) {
         let values_read = self.inner.values().asked() - before;
         if values_read > 0 {
@@ -111,7 +111,7 @@ impl CheckedKeyspace {
             self.in_progress = Some(in_progress);
             return None;
         };
-        // A server completes it on another thread, from the same view.
+        // The server completes a deferred response on another thread, from the same view.
         let response = match response {
             Ok(Answer::Deferred(deferred)) => {
                 self.inner.unswept_view().begin_deferred(*deferred, usize::MAX).map(|(answer, _)| answer)
@@ -167,7 +167,7 @@ impl CheckedKeyspace {
 /// Ids below this are operation numbers of register clients. All other requests have larger ids.
 const OPERATION_MAX: u64 = 1 << 40;
 
-/// The operation number in a request id; 0 if it is none.
+/// The operation number in a request id, or 0 if there is none.
 pub(super) fn op_of(id: u64) -> u64 {
     if id < OPERATION_MAX { id } else { 0 }
 }
@@ -208,7 +208,7 @@ impl RegisterMachine for CheckedKeyspace {
                 Command::Txn(TxnRequest { success, ..TxnRequest::default() })
             }
             Change::Members(change) => Command::Member(member_change(change)),
-            Change::Servers(_) => unreachable!("only ZooKeeper has lists of servers"),
+            Change::Servers(_) => unreachable!("server lists are specific to ZooKeeper"),
             Change::CompareAndSwap { old, new } => Command::Txn(TxnRequest {
                 compare: vec![Compare {
                     key: key.clone(),
@@ -285,7 +285,6 @@ impl etcd_member::HasKeyspace for CheckedKeyspace {
     }
 }
 
-/// Whether a command needs no values.
 fn needs_no_values(command: &Command) -> bool {
     matches!(command, Command::DeleteRange(DeleteRangeRequest { prev_kv: false, .. }))
 }
@@ -343,7 +342,7 @@ impl StateMachine for CheckedKeyspace {
 
     fn continue_apply(&mut self, events: &mut Vec<Infallible>) -> Option<AnswerOrError> {
         let in_progress = self.in_progress.take().expect("a command is in progress");
-        // Values that other requests have read in between do not count here.
+        // Exclude values that other requests have read since the previous part.
         let values_read = self.inner.values().asked();
         let response = self.inner.continue_apply(events);
         self.note_applied(ApplyInProgress { values_read, ..in_progress }, response)
@@ -361,7 +360,7 @@ impl StateMachine for CheckedKeyspace {
         self.inner.applied()
     }
 
-    /// The list begins empty here. It is in force once all founders are, or were, in it.
+    /// In the simulation, the stored membership starts empty. It takes effect once every initial member is listed or removed.
     fn configuration(&self) -> Option<Configuration> {
         let Ok(Answer::Members(MembersAnswer { members, removed })) = self.inner.read(Query::Members) else { return None };
         let is_listed = |id: &NodeId| removed.contains(&id.0) || members.iter().any(|member| member.id == id.0);

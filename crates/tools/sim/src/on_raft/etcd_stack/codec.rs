@@ -6,7 +6,7 @@ use consensus::{Entry, EntryKind};
 use etcd_wire::codec;
 use replica::{Codec, DecodedEntry, RequestId, Undecodable};
 
-/// Converts between commands and etcd's bytes.
+/// Converts between commands and etcd's entry encoding.
 pub(crate) struct EtcdCodec;
 
 impl Codec for EtcdCodec {
@@ -27,7 +27,7 @@ impl Codec for EtcdCodec {
     fn decode_request(&self, kind: EntryKind, data: &Bytes) -> Result<(RequestId, KeyspaceRequest), Undecodable> {
         match decode(kind, data)? {
             Some(request) => Ok((RequestId(request.id.into()), request)),
-            None => Err(Undecodable("a request that asks for nothing".to_owned())),
+            None => Err(Undecodable("request contains no command".to_owned())),
         }
     }
 
@@ -46,7 +46,7 @@ fn decode(kind: EntryKind, data: &Bytes) -> Result<Option<KeyspaceRequest>, Unde
     Ok(decoded.command.map(|command| KeyspaceRequest { id: decoded.id.unwrap_or(0), command }))
 }
 
-/// The number of the operation in an entry; 0 if it has none.
+/// The entry's operation number, or 0 if it has none.
 pub(super) fn op_of_entry(entry: &Entry) -> u64 {
     decode(entry.kind, &entry.data).ok().flatten().map_or(0, |request| op_of(request.id))
 }

@@ -1,4 +1,4 @@
-//! Stores the keyspace in a data file that is flushed from time to time.
+//! Stores the keyspace in a periodically flushed data file.
 
 use super::checked_keyspace::CheckedKeyspace;
 use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, OutgoingSnapshot, SnapshotMeta, StorageFailure};
@@ -11,17 +11,17 @@ use etcd_storage::{
 };
 use storage::{DurablePosition, Fault, Identity, Log, LogOptions};
 
-/// Small caches, so that much is read from the file.
+/// Small caches, to force frequent file reads.
 const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 4 << 10 };
 
-/// A data file, and what of it is durable.
+/// A data file and its durable position.
 pub(crate) struct DataFileStorage {
     folder: DataFolder,
     pub(super) file: DataFile,
     pub(super) durable: Option<DurablePosition>,
-    /// The machine, until the process takes it.
+    /// The state machine, until the process takes ownership.
     machine: Option<CheckedKeyspace>,
-    /// Counts the files of this member. A flush for a replaced file is useless.
+    /// Incremented when the file is replaced, which makes pending flushes obsolete.
     pub(super) file_number: u64,
     /// The applied position when the file was opened or installed.
     pub(super) applied_at_open: Position,

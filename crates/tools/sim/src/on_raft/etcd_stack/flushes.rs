@@ -1,4 +1,4 @@
-//! Flushes to the data file: how long they take, and what must hold when they end.
+//! Simulates and checks flushes of the data file.
 
 use super::EtcdWorld;
 use super::data_file_storage::failure;
@@ -12,7 +12,6 @@ use keyspace::FlushBatch;
 use replica::Event;
 use std::time::Duration;
 
-/// A flush that has begun.
 pub(super) struct PendingFlush {
     pub(super) file: DataFileId,
     pub(super) data: DataFile,
@@ -26,15 +25,15 @@ impl EtcdWorld {
         self.schedule(latency, EtcdEvent::Flush { at: member, incarnation: self.members[member].incarnation, pending });
     }
 
-    /// How much longer a flush takes than a sync of the log: it writes pages all over the data file. Some take no longer, so that one
-    /// which does not wait for the log is noticed. Without this a busy member on a quick disk would flush after nearly every entry, and
-    /// much of a run would go into that.
+    /// Extra latency of a flush over a log sync, since a flush writes scattered pages. Without it, a busy member on a fast disk
+    /// would flush after nearly every entry and dominate the run time. Sometimes zero, to expose flushes that do not wait for the
+    /// log.
     fn flush_latency(&mut self) -> Duration {
         let chance = &mut self.clients.chance;
         if chance.one_in(1, 4) { Duration::ZERO } else { chance.between(Duration::from_millis(1), Duration::from_millis(20)) }
     }
 
-    /// The time of a flush is over. It ends, or it hangs because its member lags.
+    /// Completes a flush whose latency has elapsed, or makes it hang if the member is lagging.
     pub(super) fn on_flush(&mut self, member: usize, pending: PendingFlush) {
         self.update_server(member);
         if self.clients.servers[member].flushes_hang && self.is_stuck_at(member, &pending) && self.lags(member) {
@@ -44,8 +43,8 @@ impl EtcdWorld {
         self.end_flush(member, pending.file, &pending.data, *pending.flush);
     }
 
-    /// A hung flush goes on when its member does. If a snapshot replaces its file, it ends at the worst moment: when the first flush
-    /// of the new file has begun (`next_begins`).
+    /// Resumes a hung flush once the member makes progress. If a snapshot has replaced the file, the flush completes at the worst
+    /// time: just after the first flush of the new file starts (`next_flush_started`).
     pub(super) fn resume_hung_flush(&mut self, member: usize, next_begins: bool) {
         let Some(pending) = self.clients.servers[member].hung_flush.take() else { return };
         let replaced = pending.file.0 != self.clients.servers[member].file_number;
@@ -56,7 +55,7 @@ impl EtcdWorld {
         self.schedule(Duration::ZERO, EtcdEvent::Flush { at: member, incarnation: self.members[member].incarnation, pending });
     }
 
-    /// Whether the chaos lasts, and the member has applied nothing since this flush began.
+    /// Whether the chaos phase is ongoing and the member has applied nothing since this flush began.
     fn is_stuck_at(&mut self, member: usize, pending: &PendingFlush) -> bool {
         self.clients.core.is_none() && self.process(member).replica.machine().applied() == pending.flush.applied
     }
@@ -76,11 +75,11 @@ impl EtcdWorld {
             checker.histories.place(position).is_some_and(|place| place <= checker.members[member].synced)
         };
         if current && !synced {
-            let what = format!("member {} writes what it applied up to {position}, which its log has not synced", member + 1);
+            let what = format!("member {} flushed data up to {position} before syncing its log", member + 1);
             return self.violate(Invariant::SyncedBeforeSaid, what);
         }
         let flush = self.corrupt_flush(member, flush);
-        // The server looks for free space between two flushes, if much was removed. It punches holes there between later ones.
+        // After large removals, the server scans for free space between two flushes, and punches holes between later ones.
         let releases = !flush.removed.is_empty() && self.clients.chance.one_in(1, 40);
         let released = if releases { data.find_free_space(&mut || false) } else { Ok(()) };
         if released.is_ok() && matches!(data.punch_hole(64 << 10), Ok(1..)) {
@@ -98,13 +97,13 @@ impl EtcdWorld {
             && *cut_to > position
         {
             let what = format!(
-                "member {} lets its log be cut up to {cut_to}, and its data file holds what came up to {position}",
+                "member {} allows log compaction up to {cut_to}, but its data file ends at {position}",
                 member + 1
             );
             return self.violate(Invariant::SyncedBeforeSaid, what);
         }
         if current {
-            self.trace.note(self.now, (member as u64) << 8 | 22, || format!("m{} wrote its data up to {position}", member + 1));
+            self.trace.note(self.now, (member as u64) << 8 | 22, || format!("m{} flushed its data up to {position}", member + 1));
             self.checker.borrow_mut().snapshot_saved(member, position);
             self.clients.keyspace_checker.borrow_mut().count("flushes");
         }
@@ -116,7 +115,7 @@ impl EtcdWorld {
         }
     }
 
-    /// With a known bug, the applied index of a flush is ahead of its data.
+    /// Implements the mutant that flushes an applied index ahead of the data.
     fn corrupt_flush(&mut self, member: usize, flush: FlushBatch) -> FlushBatch {
         #[cfg(feature = "mutants")]
         if self.plan.mutant == Some(crate::options::Mutant::AppliedAheadOfData) {

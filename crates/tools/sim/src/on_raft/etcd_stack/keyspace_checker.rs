@@ -1,7 +1,7 @@
-//! Checks keyspaces against a simple model that applies every committed command once, in order.
+//! Checks keyspaces against a reference model that applies every committed command once, in order.
 //!
-//! Each member must get the same results as the model for each entry. Answers to clients and watch events are compared with the
-//! model, too.
+//! For each entry, every member must produce the same result as the model. Client responses and watch events are compared with
+//! the model as well.
 
 use super::model::{Model, ReadableRevisions};
 use crate::invariant::Invariant;
@@ -15,33 +15,33 @@ use std::time::Duration;
 /// The keyspace checker of a run, shared by all members.
 pub(crate) type SharedKeyspaceChecker = Rc<RefCell<KeyspaceChecker>>;
 
-/// The model, and what each committed entry did.
+/// The model and the result of each committed entry.
 #[derive(Debug, Default)]
 pub(crate) struct KeyspaceChecker {
     pub(super) model: Model,
-    /// Indexed by the index of the entry, from 1 on.
+    /// Results in log order, starting at index 1.
     entries: Vec<AppliedEntry>,
     /// The index at which each request was applied, by request id.
     by_id: HashMap<u64, u64>,
-    /// Commands that a leader issued because of a timer, by request id: the term and the time.
+    /// Term and time of each timer-driven command issued by a leader, by request id.
     decided: HashMap<u64, (u64, Instant)>,
-    /// For each lease, the earliest time at which it may expire after its last answered keep-alive.
+    /// Earliest allowed expiry of each lease, based on its last acknowledged keep-alive.
     earliest_expiry: SmallMap<i64, Instant>,
-    /// Clocks have faults in this run, so times of different members cannot be compared.
+    /// Clock faults are enabled, so times are not comparable across members.
     pub(super) clocks_are_faulty: bool,
-    /// How many parts in a thousand clocks may drift without faults.
+    /// Maximum drift of healthy clocks, in parts per thousand.
     pub(super) drift: u32,
     /// The first violation.
     pub(super) violation: Option<(Invariant, String)>,
-    /// How often each check was made.
+    /// Number of times each check ran.
     pub(super) checks: SmallMap<&'static str, u64>,
 }
 
-/// What an entry did.
+/// The result of applying an entry.
 #[derive(Clone, Debug)]
 struct AppliedEntry {
     position: Position,
-    /// The revisions that are readable after it.
+    /// The revisions readable after this entry.
     revisions: ReadableRevisions,
     response: Option<AnswerOrError>,
     changes: Vec<(Revision, KeyChange)>,
@@ -71,11 +71,11 @@ impl KeyspaceChecker {
     }
 
     pub(super) fn count_lead(&mut self) {
-        self.count("terms with lease clocks");
+        self.count("terms with lease timers");
     }
 
     /// Checks an entry that a member has applied. The first member to apply it also advances the model.
-    #[allow(clippy::too_many_arguments, reason = "it is all there is to know of an entry")]
+    #[allow(clippy::too_many_arguments, reason = "all arguments describe the applied entry")]
     pub(super) fn applied(
         &mut self,
         member: usize,
@@ -93,7 +93,7 @@ impl KeyspaceChecker {
         let agrees = entry.response.as_ref().is_none_or(|expected| expected == response) && entry.changes == changes;
         if !agrees {
             let what = format!(
-                "member {} applied {command:?} at {position} and made of it {response:?} and {changes:?}; it should be {:?} and {:?}",
+                "member {} applied {command:?} at {position}: got {response:?} and {changes:?}, expected {:?} and {:?}",
                 member + 1,
                 entry.response,
                 entry.changes
@@ -111,12 +111,12 @@ impl KeyspaceChecker {
         let changes =
             if revisions.revision > before { self.model.events[revisions.revision as usize].clone() } else { Vec::new() };
         if id != 0 && self.by_id.insert(id, position.index).is_some() {
-            self.violate(Invariant::AppliedOnce, format!("request {id:x} is applied at {position} for the second time"));
+            self.violate(Invariant::AppliedOnce, format!("request {id:x} was applied a second time at {position}"));
         }
         match (command, &response) {
             (Command::LeaseGrant(grant), Some(Ok(Answer::LeaseGrant { ttl, .. }))) => self.promise(grant.id, time, *ttl),
             (Command::LeaseRevoke { id: lease }, _) => {
-                self.count(if self.decided.contains_key(&id) { "leases that ran out" } else { "leases revoked" });
+                self.count(if self.decided.contains_key(&id) { "leases expired" } else { "leases revoked" });
                 self.check_promise(id, *lease);
             }
             (Command::LeaseCheckpoint(_), _) => self.count("lease checkpoints"),
@@ -127,13 +127,13 @@ impl KeyspaceChecker {
         if let Some(&(term, _)) = self.decided.get(&id)
             && term != position.epoch
         {
-            let what = format!("{command:?} was decided in term {term} and stands in the log of term {}", position.epoch);
+            let what = format!("{command:?} was issued in term {term} but logged in term {}", position.epoch);
             self.violate(Invariant::LeasesEndInTheirTerm, what);
         }
         self.entries.push(AppliedEntry { position, revisions, response, changes });
     }
 
-    /// A member has skipped an empty entry.
+    /// Records a skipped empty entry.
     pub(super) fn skipped(&mut self, position: Position) {
         if position.index == self.entries.len() as u64 + 1 {
             self.entries.push(AppliedEntry { position, revisions: self.model.now, response: None, changes: Vec::new() });
@@ -150,19 +150,20 @@ impl KeyspaceChecker {
         self.entry(position).map_or(ReadableRevisions { revision: 1, compacted: -1 }, |entry| entry.revisions)
     }
 
-    /// The index at which a request was applied, if it was.
+    /// The index at which a request was applied, if any.
     pub(super) fn committed_at(&self, id: u64) -> Option<u64> {
         self.by_id.get(&id).copied()
     }
 
-    /// Checks the answer to a write.
+    /// Checks the response to a write.
     pub(super) fn check_answer(&mut self, id: u64, position: Position, response: &AnswerOrError) {
-        self.count("answers");
+        self.count("responses");
         let entry = self.entry(position);
         let same = entry.is_some_and(|entry| entry.response.as_ref().is_none_or(|expected| expected == response));
         if !same || self.committed_at(id) != Some(position.index) {
             let what = format!(
-                "request {id:x} was answered as applied at {position} with {response:?}; there is {:?}, and the request at {:?}",
+                "request {id:x} was acknowledged at {position} with {response:?}, but the model has {:?} there and the \
+                 request at {:?}",
                 entry.map(|entry| &entry.response),
                 self.committed_at(id)
             );
@@ -170,40 +171,39 @@ impl KeyspaceChecker {
         }
     }
 
-    /// Checks the answer to a read of the state after an entry.
+    /// Checks the response to a read of the state at `position`.
     pub(super) fn check_read(&mut self, query: &Query, position: Position, response: &AnswerOrError) {
         self.count("reads");
         let expected = self.model.read(query, self.revisions(position));
         if expected.as_ref().is_some_and(|expected| expected != response) {
-            let what = format!("{query:?} was answered after {position} with {response:?}; it should be {expected:?}");
+            let what = format!("{query:?} at {position} returned {response:?}, expected {expected:?}");
             self.violate(Invariant::Linearizability, what);
         }
     }
 
     // ---- leases ----
 
-    /// A leader has issued a command because of a timer, at the simulated time `time`. A replaced leader may do that, too, but
-    /// its command has no effect.
+    /// Records a timer-driven command issued by a leader at simulated `time`. A deposed leader may issue one too, but it has no
+    /// effect.
     pub(super) fn decided(&mut self, id: u64, term: u64, time: Instant) {
         self.decided.insert(id, (term, time));
     }
 
-    /// A lease has ended. If it expired, that must not be before the promised time.
+    /// Checks that a lease revoked on expiry lasted its guaranteed TTL.
     fn check_promise(&mut self, id: u64, lease: i64) {
         let (Some(until), Some(&(_, time))) = (self.earliest_expiry.remove(&lease), self.decided.get(&id)) else { return };
         if self.clocks_are_faulty {
             return;
         }
-        self.count("promises to leases");
+        self.count("lease TTL guarantees");
         if time < until {
             let early = until.since(time);
-            let what = format!("lease {lease:x} is ended {early:?} before the time that its last answered sign of life gave it");
+            let what = format!("lease {lease:x} expired {early:?} too early for its last acknowledged keep-alive");
             self.violate(Invariant::LeasesEndOnTime, what);
         }
     }
 
-    /// A keep-alive that reached the leader at `time` (or the grant) was answered: the lease must live for its full time from
-    /// then on.
+    /// Records an acknowledged grant or keep-alive that reached the leader at `time`. The lease must last its full TTL from then.
     pub(super) fn promise(&mut self, lease: i64, time: Instant, ttl: i64) {
         let ttl = Duration::from_secs(ttl.unsigned_abs());
         let until = time + ttl - ttl * self.drift / 1_000;

@@ -1,4 +1,4 @@
-//! Clients that send transactions, puts, deletions and compactions, and read present and past revisions.
+//! Clients that send transactions, puts, deletes and compactions, and read current and historical revisions.
 
 use super::model::ReadableRevisions;
 use super::server::EtcdEvent;
@@ -11,36 +11,33 @@ use keyspace::{
 };
 use std::time::Duration;
 
-/// A key-value client.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KvClient {
-    /// The token of its open request, and since when it waits.
+    /// Token and send time of the pending request.
     pending: Option<(u64, Instant)>,
-    /// The newest revision that it was told of.
+    /// Highest revision seen in a response.
     seen: i64,
 }
 
-/// It gives up on a request after this time.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many keys these clients use.
+/// Number of distinct keys.
 const KEYS: u64 = 8;
-/// Clients compact when more revisions than this have come since the last compaction, as etcd's users do. The digests of all members
-/// read the whole history, again and again: a busy cluster whose history only grew would spend much of a run on them.
+/// Number of uncompacted revisions above which clients compact, as etcd users do. Each member's digest scans the whole history,
+/// so an unbounded history would dominate the run time.
 const HISTORY_MAX: i64 = 1_000;
-/// Such a compaction keeps the newest of them, for clients that read the past and for watches that lag.
+/// Number of revisions that such a compaction retains, for historical reads and lagging watches.
 const HISTORY_KEPT: i64 = 500;
 
-/// What the next request depends on.
+/// Inputs for generating the next request.
 struct KnownRevisionsAndLeases {
     seen: i64,
-    /// The newest revision of all.
+    /// The cluster's latest revision.
     head: i64,
     /// The revision of the last compaction.
     compacted: i64,
     leases: Vec<i64>,
 }
 
-/// The next request.
 enum NextKvRequest {
     Write(Command),
     Read(RangeRequest),
@@ -62,7 +59,7 @@ impl EtcdWorld {
         };
         let operation = operation(&mut self.clients.chance, &known);
         let since = self.now;
-        // The answer may come during the call.
+        // The response may arrive synchronously.
         self.clients.kv_clients[client].pending = None;
         let token = match operation {
             NextKvRequest::Write(command) => self.send_command(member, Requester::KvClient(client), command),
@@ -115,7 +112,7 @@ fn operation(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> NextKvRequ
         }
         63..70 if seen > 1 => {
             let back = [0, 3, 20, 100][chance.below(4) as usize];
-            // Others may have written since. Compactions near the newest revision may remove events that watchers have not
+            // Other clients may have written since. Compacting near the latest revision can remove events that watchers have not
             // received yet.
             let ahead = [0, 1, 3, 10][chance.below(4) as usize];
             let revision = (seen + chance.below(ahead + 1) as i64 - chance.below(back + 1) as i64).max(1);
@@ -154,13 +151,13 @@ fn put(chance: &mut Chance, key: Bytes, leases: &[i64]) -> PutRequest {
 
 fn range(chance: &mut Chance, &KnownRevisionsAndLeases { seen, compacted, .. }: &KnownRevisionsAndLeases) -> RangeRequest {
     let (key, range_end) = if chance.one_in(1, 4) {
-        // All registers, and the keys next to them.
+        // All registers and their padding keys.
         (Bytes::from_static(b"r"), Bytes::from_static(b"t"))
     } else {
         span(chance)
     };
     let revision = match chance.below(5) {
-        // A revision next to the last compaction, which may still be readable or not.
+        // A revision at the compaction boundary, which may or may not be readable.
         4 => (compacted + chance.below(3) as i64 - 1).max(0),
         0 => (seen - chance.below(40) as i64).max(0),
         1 if chance.one_in(1, 4) => seen + chance.below(40) as i64,

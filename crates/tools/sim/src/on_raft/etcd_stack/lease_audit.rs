@@ -4,10 +4,10 @@ use consensus::{Instant, SmallMap, SmallSet, StateMachine};
 use keyspace::{Answer, AnswerOrError, Command, Keyspace, LeaseFailoverSettings, Query, ValueStore};
 use std::time::Duration;
 
-/// The leader must end an expired lease within this time. It pauses between revocations, and after a refused one.
+/// Maximum delay before the leader revokes an expired lease. The leader backs off between revocations and after a rejected one.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// The expected expiry times at one member while it leads.
+/// Expected lease expiry times on the leader.
 #[derive(Debug, Default)]
 pub(super) struct LeaseAudit {
     leading: bool,
@@ -28,7 +28,7 @@ impl LeaseAudit {
         *self = LeaseAudit::default();
     }
 
-    /// A new leader must start each lease with the remaining time from the log, or with up to the allowed extension more.
+    /// Checks that a new leader restarts each lease with the remaining TTL from the log, plus at most the allowed extension.
     pub(super) fn lead<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) -> Option<String> {
         let extension = LeaseFailoverSettings::default().extension;
         *self = LeaseAudit { leading: true, ..LeaseAudit::default() };
@@ -41,7 +41,7 @@ impl LeaseAudit {
             let starts = lease.left.unwrap_or(i64::MIN);
             if starts < left || starts > left + extension.as_secs() as i64 {
                 wrong = Some(format!(
-                    "lease {id:x} of {} s begins a term with {starts} s, when the log says {left}",
+                    "lease {id:x} with TTL {} s starts the term with {starts} s remaining, but the log has {left} s",
                     lease.granted_ttl
                 ));
             }
@@ -67,33 +67,33 @@ impl LeaseAudit {
         self.clocks.insert(id, (now + seconds(ttl), now + seconds(ttl)));
     }
 
-    /// A client's revocation goes into the log.
+    /// Records that a client's revoke request is being proposed.
     pub(super) fn revoking(&mut self, id: i64) {
         self.ending.insert(id);
     }
 
-    /// Checks a command that the leader issued because of a timer. Returns what is wrong, if anything.
+    /// Checks a timer-driven command from the leader. Returns the violation, if any.
     pub(super) fn decided(&mut self, now: Instant, command: &Command) -> Option<String> {
         let Command::LeaseRevoke { id } = command else { return None };
         self.ending.insert(*id);
         let (earliest, _) = self.clocks.get(id)?;
-        (now < *earliest).then(|| format!("lease {id:x} is ended {:?} before its time", earliest.since(now)))
+        (now < *earliest).then(|| format!("lease {id:x} expired {:?} too early", earliest.since(now)))
     }
 
-    /// The leader looks at its clock at `now`, and did so last at `before`.
+    /// Detects a pause from two consecutive clock readings.
     pub(super) fn tell_time(&mut self, before: Instant, now: Instant) {
         if now.since(before) > Duration::from_secs(1) {
             self.resumed_at = now;
         }
     }
 
-    /// A lease that should have ended long before `now`.
+    /// Reports a lease that expired more than the grace period before `now`.
     pub(super) fn overdue(&self, now: Instant) -> Option<String> {
         if now <= self.resumed_at + GRACE {
             return None;
         }
         let late = |(id, (_, latest)): (&i64, &(Instant, Instant))| now > *latest + GRACE && !self.ending.contains(id);
         let (id, (_, latest)) = self.clocks.iter().find(|&(id, clock)| late((id, clock)))?;
-        Some(format!("lease {id:x} ran out {:?} ago, and its leader has not ended it", now.since(*latest)))
+        Some(format!("lease {id:x} expired {:?} ago, but the leader has not revoked it", now.since(*latest)))
     }
 }

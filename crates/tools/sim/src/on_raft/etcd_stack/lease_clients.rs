@@ -1,4 +1,4 @@
-//! Clients with leases: they take a lease, attach keys to it, keep it alive for some time, and then revoke it or disappear.
+//! Clients that acquire a lease, attach keys, keep it alive for a while, and then revoke or abandon it.
 
 use super::server::EtcdEvent;
 use super::{EtcdWorld, Requester};
@@ -16,7 +16,6 @@ use keyspace::{
 use replica::Answer;
 use std::time::Duration;
 
-/// A client with a lease.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaseClient {
     lease: i64,
@@ -24,30 +23,27 @@ pub(super) struct LeaseClient {
     member: usize,
     state: LeaseState,
     since: Instant,
-    /// When it last learned that its lease is alive.
+    /// Time of the last successful grant or renewal.
     last_confirmed: Instant,
-    /// The number of its latest keep-alive.
+    /// Sequence number of the latest keep-alive.
     keep_alive: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum LeaseState {
-    /// It has no lease.
     #[default]
     NoLease,
-    /// It has asked for a lease.
+    /// Waiting for the grant with this token.
     Granting(u64),
-    /// It has a lease.
     Holding,
-    /// It attaches a key to the lease.
+    /// Attaching a key to the lease.
     Attaching(u64),
-    /// It sends a keep-alive to the leader.
+    /// Waiting for the leader to respond to a keep-alive.
     Renewing(u64),
-    /// The leader removes an old checkpoint before it answers the keep-alive, which arrived at `came` in this term.
+    /// The leader is clearing a stale checkpoint before it responds to the keep-alive, which arrived at `received_at` in `term`.
     ClearingCheckpoint { token: u64, term: u64, came: Instant },
-    /// It revokes its lease.
     Revoking(u64),
-    /// It no longer uses its lease.
+    /// The lease is left to expire.
     Abandoned,
 }
 
@@ -68,7 +64,7 @@ impl EtcdWorld {
         }
         match it.state {
             LeaseState::NoLease => self.grant_lease(client),
-            // It cannot know whether the lease exists.
+            // The request timed out, so the lease may or may not exist.
             LeaseState::Granting(_) | LeaseState::Revoking(_) => self.clients.lease_clients[client].state = LeaseState::Abandoned,
             LeaseState::Abandoned => {
                 if self.clients.chance.one_in(1, 20) {
@@ -85,7 +81,8 @@ impl EtcdWorld {
         }
     }
 
-    /// Now and then leadership is handed over just before a lease expires. The leader cannot propose that then, and must not pass it on.
+    /// Occasionally transfers leadership just before a lease expires. The leader then cannot propose the revocation, and must not
+    /// forward it.
     fn transfer_before_expiry(&mut self) {
         let may = self.phase == Phase::Chaos && self.plan.enabled.contains(&Fault::Transfer);
         let Some(leader) = self.leader().filter(|_| may).map(|leader| &self.members[leader]) else { return };
@@ -171,7 +168,7 @@ impl EtcdWorld {
             Answer::Applied(position, response) => (position, response),
             Answer::Read(position, response) => (position, response),
             Answer::Refused(_) | Answer::Transferred => {
-                // It tries again with another member after the timeout.
+                // The client retries with another member after the timeout.
                 return;
             }
         };
@@ -198,7 +195,7 @@ impl EtcdWorld {
                 it.state = LeaseState::NoLease;
                 let lives = self.clients.keyspace_checker.borrow().model.leases.contains_key(&lease);
                 if lives {
-                    let what = format!("lease {lease:x} lives, and member {} knows nothing of it at {position}", member + 1);
+                    let what = format!("lease {lease:x} exists, but member {} reported it as not found at {position}", member + 1);
                     self.violate(Invariant::AnswersSurvive, what);
                 }
             }

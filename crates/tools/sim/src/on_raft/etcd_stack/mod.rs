@@ -1,8 +1,8 @@
-//! Tests etcd's keyspace above Raft: with its data file, its leases, its watches and etcd's own encoding.
+//! Tests etcd's keyspace on top of Raft, including its data file, leases, watches and entry encoding.
 //!
-//! The registers are keys. There are three more kinds of clients: [`kv_clients`] send transactions and read, [`lease_clients`]
-//! hold leases, and [`watch_clients`] watch keys. [`server`] runs the members' housekeeping as the real server does.
-//! [`views`] answers reads of keys. [`keyspace_checker`] checks all results and answers.
+//! Registers are stored as keys. There are three additional kinds of clients: [`kv_clients`] send transactions and reads,
+//! [`lease_clients`] hold leases, and [`watch_clients`] watch keys. [`server`] runs each member's housekeeping like the real
+//! server, [`views`] serves key reads, and [`keyspace_checker`] checks all results and responses.
 
 mod checked_keyspace;
 mod codec;
@@ -38,7 +38,6 @@ use std::fmt;
 use std::time::Duration;
 use watch_clients::WatchClient;
 
-/// The etcd stack.
 pub(crate) struct EtcdStack;
 
 type EtcdWorld = World<Raft<EtcdStack>>;
@@ -47,7 +46,7 @@ type EtcdWorld = World<Raft<EtcdStack>>;
 pub(crate) struct EtcdClientsAndServers {
     pub(super) keyspace_checker: SharedKeyspaceChecker,
     chance: Chance,
-    /// The last number of a request, event, lease or stream.
+    /// Last id assigned to a request, event, lease or stream.
     count: u64,
     scheduled_events: SmallMap<u64, EtcdEvent>,
     pending: SmallMap<u64, PendingRequest>,
@@ -56,7 +55,7 @@ pub(crate) struct EtcdClientsAndServers {
     kv_clients: Vec<KvClient>,
     lease_clients: Vec<LeaseClient>,
     watch_clients: Vec<WatchClient>,
-    /// After the chaos, clients use only these members.
+    /// In the calm phase, clients use only these members.
     core: Option<Vec<usize>>,
 }
 
@@ -78,14 +77,13 @@ impl Default for EtcdClientsAndServers {
     }
 }
 
-/// A request without an answer yet.
 #[derive(Clone, Debug)]
 struct PendingRequest {
     client: Requester,
     called: Instant,
-    /// How many entries were committed in the cluster when it was sent.
+    /// Number of entries committed cluster-wide when the request was sent.
     committed_before: u64,
-    /// The answer may be old.
+    /// Whether a stale response is allowed.
     serializable: bool,
     /// The query; `None` for a write.
     query: Option<Query>,
@@ -96,11 +94,11 @@ struct PendingRequest {
 enum Requester {
     KvClient(usize),
     LeaseClient(usize),
-    /// The member itself, for its announcement.
+    /// The member itself, announcing its attributes at startup.
     Startup,
 }
 
-/// The trace calls the clients callers and lessees.
+/// The trace shows key-value clients as `Caller` and lease clients as `Lessee`.
 impl fmt::Display for Requester {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -128,7 +126,7 @@ impl Stack for EtcdStack {
     }
 
     fn empty() -> CheckedKeyspace {
-        unreachable!("a data file always holds a machine")
+        unreachable!("a data file always contains a state machine")
     }
 
     fn op_of(entry: &Entry) -> u64 {
@@ -197,9 +195,9 @@ impl Stack for EtcdStack {
 /// With these faults, times of different members cannot be compared.
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
-/// After the chaos, abandoned leases must end within this time …
+/// Timeout for abandoned leases to expire in the calm phase.
 const LEASES_CALM_MAX: Duration = Duration::from_secs(60);
-/// … and a watch client that misses events must make progress within this time.
+/// Timeout for a lagging watch client to make progress in the calm phase.
 const WATCHES_CALM_MAX: Duration = Duration::from_secs(30);
 
 impl EtcdWorld {
@@ -225,13 +223,12 @@ impl EtcdWorld {
         (0..watch_clients).for_each(|client| self.schedule_soon(EtcdEvent::WatchClientActs(client)));
     }
 
-    /// Schedules an event at a random time, soon.
+    /// Schedules an event after a short random delay.
     fn schedule_soon(&mut self, event: EtcdEvent) {
         let pause = self.clients.chance.between(Duration::from_millis(5), Duration::from_millis(300));
         self.schedule(pause, event);
     }
 
-    /// Schedules an event after a given time.
     fn schedule(&mut self, after: Duration, event: EtcdEvent) {
         let number = self.next_number();
         let at = event.process();
@@ -257,7 +254,7 @@ impl EtcdWorld {
     fn send_command(&mut self, member: usize, client: Requester, command: Command) -> u64 {
         let number = self.next_number();
         let token = FIRST_CLIENT_TOKEN + number;
-        self.trace.note(self.now, number << 8 | 17, || format!("m{} is asked by {client}: {command:?}", member + 1));
+        self.trace.note(self.now, number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
         self.clients
             .pending
             .insert(token, PendingRequest { client, called: self.now, committed_before: 0, serializable: false, query: None });
@@ -269,14 +266,14 @@ impl EtcdWorld {
     fn send_query(&mut self, member: usize, client: Requester, query: Query, serializable: bool) -> u64 {
         let number = self.next_number();
         let token = FIRST_CLIENT_TOKEN + number;
-        self.trace.note(self.now, number << 8 | 18, || format!("m{} is asked by {client}: {query:?}", member + 1));
+        self.trace.note(self.now, number << 8 | 18, || format!("m{} receives request from {client}: {query:?}", member + 1));
         let committed_before = self.checker.borrow().committed.len() as u64;
         self.clients.pending.insert(
             token,
             PendingRequest { client, called: self.now, committed_before, serializable, query: Some(query.clone()) },
         );
         if views::is_read_from_view(token, &query) {
-            // The replica is asked for the read index alone.
+            // The replica provides only the read index.
             if serializable {
                 self.begin_view_read(member, token, query);
             } else {
@@ -290,7 +287,7 @@ impl EtcdWorld {
         token
     }
 
-    /// The replica has answered.
+    /// Handles a response from the replica.
     fn on_client_answer(&mut self, member: usize, token: u64, answer: Answer<AnswerOrError>) {
         self.check_published(member);
         match self.clients.pending.get(&token).and_then(|request| request.query.as_ref()) {
@@ -340,8 +337,8 @@ impl EtcdWorld {
         }
     }
 
-    /// Waits until all abandoned leases have ended and all watch clients have received all events. That may take any time as long
-    /// as there is progress.
+    /// Waits until all abandoned leases have expired and all watch clients have caught up. The wait is extended as long as the
+    /// watches make progress.
     fn await_clients_served(&mut self, core: &[usize]) {
         self.clients.core = Some(core.to_vec());
         let began = self.now;
@@ -358,7 +355,7 @@ impl EtcdWorld {
                 return;
             }
             if !leases.is_empty() && self.now.since(began) > LEASES_CALM_MAX {
-                let what = format!("leases {leases:x?} outlive their clients by {LEASES_CALM_MAX:?}");
+                let what = format!("abandoned leases {leases:x?} did not expire within {LEASES_CALM_MAX:?}");
                 return self.violate(Invariant::LeasesKeepTheirTime, what);
             }
             for (client, owed) in owed.into_iter().enumerate() {

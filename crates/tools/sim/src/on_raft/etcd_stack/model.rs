@@ -1,4 +1,4 @@
-//! A simple model of etcd's keyspace: it keeps everything, deletes nothing in compactions, and is slow.
+//! A naive reference model of etcd's keyspace. It retains all history, even after compaction.
 
 use bytes::Bytes;
 use consensus::{SmallMap, SmallSet};
@@ -8,7 +8,7 @@ use keyspace::{
     Revision, TxnAnswer, TxnRequest,
 };
 
-/// The shortest time to live of a lease, in seconds.
+/// Minimum lease TTL in seconds.
 const TTL_MIN: i64 = 2;
 
 /// All keys and leases, with their whole history.
@@ -24,7 +24,7 @@ pub(super) struct Model {
     at: Revision,
 }
 
-/// The revisions that can be read at some moment.
+/// The range of readable revisions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct ReadableRevisions {
     pub(super) revision: i64,
@@ -51,7 +51,7 @@ impl Default for Model {
 }
 
 impl Model {
-    /// Applies a command. `None` if the model does not predict its answer.
+    /// Applies a command. Returns `None` if its response is not modeled.
     pub(super) fn apply(&mut self, command: &Command) -> Option<AnswerOrError> {
         self.at = Revision::new(self.now.revision + 1, 0);
         let response = self.carry_out(command);
@@ -97,7 +97,7 @@ impl Model {
         })
     }
 
-    /// The newest revision as the current command sees it.
+    /// The latest revision visible to the current command.
     fn seen(&self) -> i64 {
         if self.at.sub == 0 { self.now.revision } else { self.at.main }
     }
@@ -183,11 +183,11 @@ impl Model {
             responses.push(match step {
                 Op::Range(range) => {
                     let revisions = ReadableRevisions { revision: self.seen(), ..self.now };
-                    OpAnswer::Range(self.range(range, revisions).expect("the range was checked before"))
+                    OpAnswer::Range(self.range(range, revisions).expect("range was validated"))
                 }
                 Op::Put(put) => OpAnswer::Put(self.put(put)),
                 Op::DeleteRange(delete) => OpAnswer::DeleteRange(self.delete_range(delete)),
-                Op::Txn(_) | Op::Empty => unreachable!("the clients never send this"),
+                Op::Txn(_) | Op::Empty => unreachable!("clients never generate this operation"),
             });
         }
         Ok(TxnAnswer { revision: self.seen(), succeeded, responses })
@@ -223,12 +223,12 @@ impl Model {
                 CompareFieldAndValue::Value(with) => {
                     etcd_stack.is_some_and(|etcd_stack| related(etcd_stack.value.cmp(with), compare.relation))
                 }
-                CompareFieldAndValue::Undefined(_) => unreachable!("the clients never send this"),
+                CompareFieldAndValue::Undefined(_) => unreachable!("clients never generate this operand"),
             }
         })
     }
 
-    /// Answers a query for some readable revisions. `None` if the model does not predict the answer.
+    /// Evaluates a query at `revisions`. Returns `None` if its response is not modeled.
     pub(super) fn read(&self, query: &Query, revisions: ReadableRevisions) -> Option<AnswerOrError> {
         match query {
             Query::Range(range) => Some(self.range(range, revisions).map(Answer::Range)),
@@ -272,6 +272,6 @@ fn related(ordering: std::cmp::Ordering, relation: CompareOperator) -> bool {
         CompareOperator::NotEqual => ordering.is_ne(),
         CompareOperator::Greater => ordering.is_gt(),
         CompareOperator::Less => ordering.is_lt(),
-        CompareOperator::Undefined(_) => unreachable!("the clients never send this"),
+        CompareOperator::Undefined(_) => unreachable!("clients never generate this operator"),
     }
 }

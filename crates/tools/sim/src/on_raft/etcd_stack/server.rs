@@ -21,27 +21,24 @@ use storage::DurablePosition;
 
 /// A scheduled event of the clients or servers.
 pub(super) enum EtcdEvent {
-    /// A key-value client acts.
     KvClientActs(usize),
-    /// A client with a lease acts.
     LeaseClientActs(usize),
-    /// A watching client acts.
     WatchClientActs(usize),
     /// A forwarded keep-alive reaches the leader.
     Renew { client: usize, at: usize, keep_alive: u64 },
-    /// A member that has started announces itself.
+    /// A member announces itself after startup.
     Announce { at: usize, incarnation: u64 },
     /// A member runs its housekeeping.
     Turn { at: usize, incarnation: u64 },
-    /// The same, at a deadline.
+    /// A member runs its housekeeping at a deadline.
     Tick { at: usize, incarnation: u64, when: Instant },
     /// A page of old values is read for watches.
     ReadPage { at: usize, incarnation: u64, file: DataFileId, want: PageRequest },
-    /// The page is delivered to the housekeeping.
+    /// The page is handed to housekeeping.
     SupplyPage { at: usize, incarnation: u64, file: DataFileId, page: Page },
-    /// A reader reads its view.
+    /// A read is served from its view.
     ReadView { at: usize, incarnation: u64, read: Box<ViewRead> },
-    /// A checksum is taken of a view.
+    /// A view is hashed.
     Hash { at: usize, incarnation: u64, file: DataFileId, job: Box<HashJob>, view: View },
     /// Changes are flushed to the data file.
     Flush { at: usize, incarnation: u64, pending: PendingFlush },
@@ -50,7 +47,7 @@ pub(super) enum EtcdEvent {
 }
 
 impl EtcdEvent {
-    /// The member whose process must run for this event, if there is one.
+    /// The member that must be running to handle this event, if any.
     pub(super) fn process(&self) -> Option<usize> {
         match self {
             EtcdEvent::KvClientActs(_)
@@ -70,30 +67,29 @@ impl EtcdEvent {
     }
 }
 
-/// What the server has beside the replica: housekeeping and watch streams.
+/// Server state outside the replica: housekeeping and watch streams.
 pub(super) struct SimEtcdServer {
     seed: u64,
-    /// The incarnation of the member.
     pub(super) incarnation: u64,
     pub(super) housekeeping: Housekeeping<DurablePosition>,
     pub(super) publisher: Publisher,
     pub(super) startup: Option<SimStartup>,
     pub(super) view: Option<View>,
     options: Options,
-    /// The number of the data file that the housekeeping knows.
+    /// Number of the data file last reported to housekeeping.
     pub(super) file_number: u64,
     /// For each stream: its client, and when its last response arrives.
     pub(super) streams: SmallMap<StreamId, (usize, Instant)>,
     turn_scheduled: bool,
     tick_at: Instant,
-    /// Set if every watcher was up to date after the last run: the number of the data file then.
+    /// The data file number at the last housekeeping run, if all watchers were synced after it.
     pub(super) synced: Option<u64>,
-    /// Since when the member has known no leader.
+    /// Start of the current period without a known leader.
     leaderless: Option<Instant>,
     /// Whether flushes hang while this process lags behind the others.
     pub(super) flushes_hang: bool,
     pub(super) hung_flush: Option<PendingFlush>,
-    /// With a known bug: changes that are written one flush too late.
+    /// Changes that the mutant writes one flush too late.
     #[cfg(feature = "mutants")]
     pub(super) late_changes: Vec<(keyspace::Revision, keyspace::KeyChange)>,
 }
@@ -111,7 +107,7 @@ fn watch_options() -> WatchServerSettings {
 }
 
 impl SimEtcdServer {
-    /// For a process whose data file held everything up to `applied` at this revision.
+    /// Creates the state for a process whose data file is at `applied` and `revision`.
     pub(super) fn new(seed: u64, incarnation: u64, revision: i64, applied: Position, options: Options) -> SimEtcdServer {
         let watches = WatchDispatcher::new(revision, watch_options(), seed);
         SimEtcdServer {
@@ -136,11 +132,11 @@ impl SimEtcdServer {
     }
 }
 
-/// Collects the tasks of the housekeeping.
+/// Collects housekeeping tasks.
 struct TaskCollector {
     steps: usize,
     tasks: Vec<HousekeepingEffect>,
-    /// One of them came from a machine whose data file cannot be read.
+    /// A task was produced after a read of the data file had failed.
     unreadable: bool,
 }
 
@@ -162,7 +158,7 @@ impl<V: ValueStore> HousekeepingExecutor<V> for TaskCollector {
 }
 
 impl EtcdWorld {
-    /// After an event the housekeeping runs at once, or after some more events.
+    /// Runs housekeeping immediately, or schedules it so that more events can intervene.
     pub(super) fn after_event(&mut self, member: usize) {
         self.update_server(member);
         self.publish_view(member);
@@ -179,7 +175,7 @@ impl EtcdWorld {
         }
     }
 
-    /// Draws the options of the housekeeping.
+    /// Generates random housekeeping options.
     fn draw_options(&mut self) -> Options {
         let chance = &mut self.clients.chance;
         Options {
@@ -197,7 +193,7 @@ impl EtcdWorld {
         }
     }
 
-    /// Creates a new server state for a new process, and reports a new data file to the housekeeping.
+    /// Resets the server state after a restart, and notifies housekeeping of a new data file.
     pub(super) fn update_server(&mut self, member: usize) {
         let incarnation = self.members[member].incarnation;
         let new = self.clients.servers[member].incarnation != incarnation;
@@ -225,7 +221,7 @@ impl EtcdWorld {
         }
     }
 
-    /// Runs the housekeeping, and starts its tasks.
+    /// Runs housekeeping and starts its tasks.
     pub(super) fn turn(&mut self, member: usize) {
         self.update_server(member);
         if self.check_machine(member) {
@@ -248,7 +244,7 @@ impl EtcdWorld {
         server.synced = (watches.behind() == 0).then_some(store.machine_storage.file_number);
         let data = store.machine_storage.file.clone();
         if collector.unreadable {
-            let what = format!("member {} tells what it read from a data file that cannot be read", member + 1);
+            let what = format!("member {} served data from an unreadable data file", member + 1);
             return self.violate(Invariant::WatchesAreReliable, what);
         }
         for task in collector.tasks {
@@ -269,7 +265,7 @@ impl EtcdWorld {
             HousekeepingEffect::Reply(_, None) => {}
             HousekeepingEffect::Reply(stream, Some(response)) | HousekeepingEffect::Tell(stream, response) => {
                 if were_synced && matches!(response.what, WatchPayload::Compacted { .. }) {
-                    let what = format!("member {} lets go of a watcher that had been told everything: {response:?}", member + 1);
+                    let what = format!("member {} canceled a synced watcher as compacted: {response:?}", member + 1);
                     self.violate(Invariant::WatchesHearOfCompaction, what);
                 }
                 self.send_response(member, stream, response);
@@ -285,11 +281,11 @@ impl EtcdWorld {
                 let (pause, view) = (self.read_latency(50), self.process(member).replica.machine().inner.read_view().into());
                 self.schedule(pause, EtcdEvent::Hash { at: member, incarnation, file, job: Box::new(job), view });
             }
-            HousekeepingEffect::Answer(..) => unreachable!("the simulator sends no requests to the housekeeping"),
+            HousekeepingEffect::Answer(..) => unreachable!("the simulator sends no housekeeping requests"),
         }
     }
 
-    /// Ends the streams that require a leader, if there was none for too long.
+    /// Closes require-leader streams once the member has been leaderless for too long.
     fn end_leaderless_streams(&mut self, member: usize, now: Instant) {
         let led = self.process(member).replica.status().leader.is_some();
         let server = &mut self.clients.servers[member];
@@ -307,7 +303,7 @@ impl EtcdWorld {
         self.clients.servers[member].streams.retain(|_, (client, _)| !self.clients.watch_clients[*client].needs_leader);
     }
 
-    /// Whether this member serves no stream any more that requires a leader, open or new.
+    /// Whether the member has stopped serving require-leader streams, both existing and new.
     pub(super) fn is_abandoned(&mut self, member: usize) -> bool {
         let timeout = Raft::<EtcdStack>::election_timeout(&self.plan.config);
         let now = self.members[member].clock.read(self.now);
@@ -315,7 +311,7 @@ impl EtcdWorld {
         let Some(waited) = server.leaderless.map(|since| now.since(since)) else { return false };
         let abandoned = server.options.ends_led_streams(waited, timeout);
         if abandoned && waited < timeout * 2 {
-            let what = format!("member {} has had no leader for {waited:?}, and serves no streams that require one", member + 1);
+            let what = format!("member {} rejects require-leader streams after only {waited:?} without a leader", member + 1);
             self.violate(Invariant::WatchesOutliveLeaders, what);
         }
         abandoned
@@ -363,7 +359,7 @@ impl EtcdWorld {
                 self.clients.servers[at].turn_scheduled = false;
                 self.turn(at);
             }
-            // Only the earliest deadline counts.
+            // Ignore ticks superseded by an earlier deadline.
             EtcdEvent::Tick { at, incarnation, when }
                 if self.is_running(at, incarnation) && self.clients.servers[at].tick_at == when =>
             {
@@ -383,7 +379,7 @@ impl EtcdWorld {
                 let hash = job.run(&view);
                 let Some(process) = &mut self.members[at].process else { return };
                 self.clients.servers[at].housekeeping.on_hashed(file, *job, hash, &mut process.replica.machine_mut().inner);
-                // Another thread may meet a fault of the file just after this one has looked for any.
+                // Skip the error check: another thread may hit a file error just after this thread has checked.
                 self.keep_house(at);
             }
             EtcdEvent::Announce { at, incarnation } if self.is_running(at, incarnation) => self.announce(at),
@@ -398,7 +394,7 @@ impl EtcdWorld {
         }
     }
 
-    /// How long a read takes: up to `most` milliseconds during the chaos.
+    /// Samples a read latency of up to `max` milliseconds in the chaos phase.
     fn read_latency(&mut self, most: u64) -> Duration {
         let most = if self.clients.core.is_some() { Duration::from_micros(100) } else { Duration::from_millis(most) };
         self.clients.chance.between(Duration::from_micros(20), most)
@@ -422,8 +418,8 @@ impl EtcdWorld {
         self.turn(member);
     }
 
-    /// Reports violations that the keyspace checker has found, and checks that the machine is intact. If its data file could not
-    /// be read, the process ends and this returns false.
+    /// Reports any violation found by the keyspace checker. If a read of the data file has failed, stops the process and returns
+    /// false.
     pub(super) fn check_machine(&mut self, member: usize) -> bool {
         let wrong = self.clients.keyspace_checker.borrow_mut().violation.take();
         if let Some((invariant, what)) = wrong {

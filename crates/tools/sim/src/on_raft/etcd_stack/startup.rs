@@ -1,4 +1,5 @@
-//! Runs a member's [`Startup`] as the etcd server does, and checks that a serving member has all that was committed before its start.
+//! Runs a member's [`Startup`] as the etcd server does, and checks that the member serves only after applying everything
+//! committed before it started.
 
 use super::server::EtcdEvent;
 use super::{EtcdWorld, Requester};

@@ -1,7 +1,8 @@
-//! Reads from published views, as the etcd server does them on its clients' threads.
+//! Reads from published views, which the etcd server runs on its client threads.
 //!
-//! A reader takes the view that is published, and reads it much later: the machine has applied, flushed, swept or been replaced meanwhile.
-//! The answer is checked as any other. And the published view must never be older than what its member tells.
+//! A reader takes the published view and reads it much later, after the state machine may have applied entries, flushed, swept or
+//! been replaced. The response is checked like any other. The published view must also never be older than the member's
+//! responses.
 
 use super::EtcdWorld;
 use super::server::EtcdEvent;
@@ -14,22 +15,22 @@ use std::time::Duration;
 
 pub(super) type View = Rc<ReadView<FrozenValues>>;
 
-/// A read that has its view.
+/// A read that has acquired its view.
 pub(super) struct ViewRead {
     token: u64,
     query: Query,
     view: View,
-    /// A range in pieces: what the first view has applied, the answer so far, and the rest.
+    /// State of a chunked range: the applied position of the first view, the partial response, and the cursor.
     pieces: Option<(Position, keyspace::RangeAnswer, RangeCursor)>,
 }
 
-/// A few reads of keys ask the replica instead, as health checks do.
+/// A few key reads go to the replica instead, as health checks do.
 pub(super) fn is_read_from_view(token: u64, query: &Query) -> bool {
     query.is_about_keys() && !token.is_multiple_of(5)
 }
 
 impl EtcdWorld {
-    /// The replica has handled an event, and nobody was told yet.
+    /// Called after the replica handles an event and before any response is sent.
     pub(super) fn before_answers(&mut self, member: usize) {
         self.update_server(member);
         let (now, was_wanted) = (self.members[member].clock.read(self.now), self.clients.chance.one_in(1, 30));
@@ -47,18 +48,18 @@ impl EtcdWorld {
         self.clients.servers[member].view = Some(Rc::new(view));
     }
 
-    /// A member tells a client something. A reader that comes now must find all that is applied.
+    /// Checks, when a member sends a response, that the published view includes everything applied.
     pub(super) fn check_published(&mut self, member: usize) {
         let (Some(view), Some(process)) = (&self.clients.servers[member].view, &self.members[member].process) else { return };
         let (shown, revision) = (view.revision(), process.replica.machine().inner.revision());
         if shown < revision {
             let what =
-                format!("member {} answers at revision {revision}, while its readers still find revision {shown}", member + 1);
+                format!("member {} responded at revision {revision}, but its published view is at revision {shown}", member + 1);
             self.violate(Invariant::ReadsAreFresh, what);
         }
     }
 
-    /// A read gets the view that is published now, or the one at the end of the turn.
+    /// Starts a read on the published view or, if there is none, on the view as of the end of this iteration.
     pub(super) fn begin_view_read(&mut self, member: usize, token: u64, query: Query) {
         let view = self.current_view(member);
         self.schedule_view_read(member, ViewRead { token, query, view, pieces: None });
@@ -91,11 +92,11 @@ impl EtcdWorld {
         }
     }
 
-    /// The answer, once it is complete. Each piece is read from the newest view that has its revision.
+    /// Reads one chunk from the newest view that still has the range's revision. Returns the response once it is complete.
     fn next_piece(&mut self, member: usize, read: &mut ViewRead) -> Result<Option<Answer>, KeyspaceError> {
         let Some((_, answer, cursor)) = &mut read.pieces else {
             let (Answer::Range(answer), mut cursors) = read.view.begin_in_pieces(&read.query, 0)? else {
-                unreachable!("a range was asked for")
+                unreachable!("a range query returns a range response")
             };
             read.pieces = Some((read.view.applied(), answer, cursors.remove(0)));
             return Ok(None);

@@ -1,8 +1,8 @@
-//! Clients with watches, and the checks of the events that they receive.
+//! Watch clients, and checks of the events that they receive.
 //!
-//! Each client has a stream to one member, with some watches on it. It may read slowly. When it loses its stream it connects to
-//! another member, and continues after the last revision that it was told of. The events between two reported revisions are
-//! compared with the keyspace checker's model: all of them must come, in order, once, and no others.
+//! Each client multiplexes several watches on a stream to one member, and may read slowly. After losing its stream, it reconnects
+//! to another member and resumes after the last reported revision. The events between two reported revisions must match the
+//! keyspace checker's model exactly: complete, in order, and without duplicates.
 
 use super::EtcdWorld;
 use super::keyspace_checker::KeyspaceChecker;
@@ -17,23 +17,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A client with watches.
 #[derive(Debug)]
 pub(super) struct WatchClient {
-    /// Its stream: the id, the member, and the member's incarnation.
+    /// Stream id, member, and member incarnation.
     pub(super) stream: Option<(StreamId, usize, u64)>,
     watches: Vec<Watch>,
-    /// Responses that have arrived and are not read yet.
+    /// Received responses that have not been read yet.
     inbox: VecDeque<WatchResponse>,
-    /// How many responses it reads at a time.
+    /// Maximum number of responses read at a time.
     reads: u64,
-    /// The longest pause between two reads.
+    /// Maximum interval between reads.
     rest: Duration,
-    /// Its streams require a leader.
     pub(super) needs_leader: bool,
 }
 
-/// A watch. It survives the loss of a stream.
+/// A watch, which is resumed across streams.
 #[derive(Clone, Debug)]
 struct Watch {
     request: CreateWatchRequest,
@@ -57,13 +55,13 @@ impl WatchClient {
         }
     }
 
-    /// Grows with each revision that was received.
+    /// A counter that increases with each revision received.
     pub(super) fn progress(&self) -> i64 {
         self.watches.iter().filter_map(|watch| watch.next).sum()
     }
 }
 
-/// Draws a watch request.
+/// Generates a random watch request.
 fn request(chance: &mut Chance, id: i64, head: i64) -> CreateWatchRequest {
     let (key, range_end) = match chance.below(6) {
         0 => (super::kv_clients::key(chance), Bytes::new()),
@@ -180,7 +178,6 @@ impl EtcdWorld {
         self.turn(member);
     }
 
-    /// Adds a watch.
     fn begin_watch(&mut self, client: usize) {
         let head = self.clients.keyspace_checker.borrow().model.now.revision;
         let id = self.next_number() as i64;
@@ -194,14 +191,14 @@ impl EtcdWorld {
         let start_revision = next.unwrap_or(request.start_revision);
         let request = CreateWatchRequest { start_revision, ..request.clone() };
         self.trace.note(self.now, stream.0 << 8 | 19, || {
-            format!("m{} is asked by viewer {client} to watch {:?} from {start_revision} on", member + 1, request.key)
+            format!("m{} receives request from watch client {client}: watch {:?} from revision {start_revision}", member + 1, request.key)
         });
         let server = &mut self.clients.servers[member];
         server.housekeeping.on_stream(stream, WatchStreamRequest::Create(request));
         server.synced = None;
     }
 
-    /// Sometimes asks for progress, cancels a watch, or adds one.
+    /// Randomly requests progress, cancels a watch, or adds one.
     fn change_watches(&mut self, client: usize) {
         let Some((stream, member, _)) = self.clients.watch_clients[client].stream else { return };
         if self.members[member].paused {
@@ -254,7 +251,7 @@ impl EtcdWorld {
                 }
             }
             WatchPayload::Refused(why) => {
-                let what = format!("viewer {client} may not watch: {}", why.reason());
+                let what = format!("watch of client {client} was rejected: {}", why.reason());
                 self.violate(Invariant::WatchesAreReliable, what);
             }
             WatchPayload::Canceled => {}
@@ -264,7 +261,7 @@ impl EtcdWorld {
         }
     }
 
-    /// A watch received events: they must be all of its events up to `revision`.
+    /// Checks that `events` are exactly the watch's outstanding events up to `revision`.
     fn on_events(&mut self, client: usize, which: usize, revision: i64, events: &[Arc<WatchEvent>]) {
         let watch = &mut self.clients.watch_clients[client].watches[which];
         let mut keyspace_checker = self.clients.keyspace_checker.borrow_mut();
@@ -276,7 +273,7 @@ impl EtcdWorld {
         if let Some((invariant, what)) = wrong {
             self.violate(
                 invariant,
-                format!("viewer {client}, who had heard everything before {from}, was told of {revision}: {what}"),
+                format!("watch client {client} got an incorrect response for revisions {from} to {revision}: {what}"),
             );
         }
     }
@@ -292,12 +289,12 @@ impl EtcdWorld {
         drop(keyspace_checker);
         if owed.is_some() || future {
             let what =
-                format!("viewer {client} was told to have heard everything up to {revision}, and was not told of {owed:?}");
+                format!("watch client {client} got a progress notification at {revision} before receiving {owed:?}");
             self.violate(Invariant::WatchesAreBookmarked, what);
         }
     }
 
-    /// The next revision of a watch was compacted away. The watch continues with the oldest one that is left.
+    /// Handles a compacted watch, and resumes it at the oldest remaining revision.
     fn on_compaction(&mut self, client: usize, which: usize, compact_revision: i64) {
         let watch = &mut self.clients.watch_clients[client].watches[which];
         let next = watch.next.unwrap_or(0);
@@ -305,26 +302,27 @@ impl EtcdWorld {
         // Progress notifications for the whole stream do not include this watch until it is created again.
         watch.created = false;
         let mut keyspace_checker = self.clients.keyspace_checker.borrow_mut();
-        keyspace_checker.count("watches told of a compaction");
+        keyspace_checker.count("watches compacted");
         let compacted = keyspace_checker.model.now.compacted;
         drop(keyspace_checker);
         if next >= compact_revision || compacted < compact_revision {
             let what = format!(
-                "viewer {client} wanted {next} next and is told that all before {compact_revision} is gone; the last compaction is {compacted}"
+                "watch client {client} at revision {next} was canceled with compact revision {compact_revision}; the last \
+                 compaction is {compacted}"
             );
             return self.violate(Invariant::WatchesHearOfCompaction, what);
         }
         self.create_watch(client, which);
     }
 
-    /// An event that a client should have received by now, if one is missing.
+    /// Describes the first event that a client has yet to receive, if any.
     pub(super) fn missing_events(&self, client: usize) -> Option<String> {
         let keyspace_checker = self.clients.keyspace_checker.borrow();
         let watch_client = &self.clients.watch_clients[client];
         watch_client.watches.iter().find_map(|watch| {
-            let Some(next) = watch.next else { return Some(format!("viewer {client} never heard whether it may watch")) };
+            let Some(next) = watch.next else { return Some(format!("watch client {client} never got a response to its create request")) };
             let owed = watch.expected_events(&keyspace_checker, next, keyspace_checker.model.now.revision).next()?;
-            Some(format!("viewer {client} was never told of {owed:?}, which came at or after {next}"))
+            Some(format!("watch client {client} never received {owed:?}, at or after revision {next}"))
         })
     }
 }
@@ -338,16 +336,16 @@ fn find_event_error(
     events: &[Arc<WatchEvent>],
 ) -> Option<(Invariant, String)> {
     if upto > keyspace_checker.model.now.revision {
-        return Some((Invariant::WatchesAreBookmarked, format!("{upto} has not happened yet")));
+        return Some((Invariant::WatchesAreBookmarked, format!("revision {upto} is in the future")));
     }
     if let Some(early) = events.iter().find(|event| event.revision.main < from) {
-        return Some((Invariant::WatchesAreUnique, format!("{:?} was told already, or was never wanted", early.revision)));
+        return Some((Invariant::WatchesAreUnique, format!("{:?} is a duplicate or precedes the start revision", early.revision)));
     }
     if let Some(pair) = events.windows(2).find(|pair| pair[0].revision >= pair[1].revision) {
-        return Some((Invariant::WatchesAreOrdered, format!("{:?} comes before {:?}", pair[0].revision, pair[1].revision)));
+        return Some((Invariant::WatchesAreOrdered, format!("{:?} was delivered before {:?}", pair[0].revision, pair[1].revision)));
     }
     if events.last().is_some_and(|last| last.revision.main > upto) {
-        return Some((Invariant::WatchesAreOrdered, format!("an event is newer than the {upto} of its response")));
+        return Some((Invariant::WatchesAreOrdered, format!("an event is newer than the response revision {upto}")));
     }
     let mut received = events.iter().peekable();
     for (at, change) in watch.expected_events(keyspace_checker, from, upto) {
@@ -360,11 +358,11 @@ fn find_event_error(
             other => {
                 let split = events.iter().any(|event| event.revision.main == at.main);
                 let invariant = if split { Invariant::WatchesAreAtomic } else { Invariant::WatchesAreReliable };
-                return Some((invariant, format!("in place of {change:?} at {at} it was told {other:?}")));
+                return Some((invariant, format!("expected {change:?} at {at}, got {other:?}")));
             }
         }
     }
-    received.next().map(|more| (Invariant::WatchesAreReliable, format!("{more:?} is nothing that it watches")))
+    received.next().map(|more| (Invariant::WatchesAreReliable, format!("unexpected event {more:?}")))
 }
 
 /// Checks the previous key-value pair of an event. It may be missing if it was compacted.
@@ -375,5 +373,5 @@ fn find_previous_error(watch: &Watch, keyspace_checker: &KeyspaceChecker, event:
     let before = keyspace_checker.model.before(event.change.key(), event.revision.main);
     let may_miss = event.revision.main - 1 < keyspace_checker.model.now.compacted;
     let right = event.prev_kv.as_ref() == before || event.prev_kv.is_none() && may_miss;
-    (!right).then(|| format!("before {:?} there was {before:?}, not {:?}", event.revision, event.prev_kv))
+    (!right).then(|| format!("incorrect prev_kv at {:?}: expected {before:?}, got {:?}", event.revision, event.prev_kv))
 }

@@ -1,4 +1,4 @@
-//! 4, 5 and 9: a leader sends only entries of its own log, and commits only entries of its own term by counting.
+//! Invariants 4, 5 and 9: a leader sends only entries from its log, and commits by counting replicas only in its current term.
 
 use crate::checker::Checker;
 use crate::history::EntryRecord;
@@ -21,11 +21,11 @@ impl<S: Stack> Checker<Raft<S>> {
         }
     }
 
-    /// Only entries of the leader's own term are committed by counting (§5.4.2).
+    /// A leader commits by counting replicas only for entries of its current term (§5.4.2).
     pub(crate) fn check_commit_by_counting(&mut self, member: usize, logged: EntryRecord) {
         let record = &self.members[member];
         if record.is_leader() && logged.position.epoch != record.term {
-            let what = format!("leader {} of term {} committed {} by counting", member + 1, record.term, logged.position);
+            let what = format!("leader {} of term {} committed {} by counting replicas", member + 1, record.term, logged.position);
             self.violate(Invariant::OwnTermByCounting, what);
         }
     }

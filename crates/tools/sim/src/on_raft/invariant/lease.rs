@@ -1,4 +1,4 @@
-//! 12 and 16: while a lease is valid there is only one leader, and a leader that cannot reach a quorum steps down.
+//! Invariants 12 and 16: there is only one leader while a lease is valid, and a leader that cannot reach a quorum steps down.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -7,7 +7,7 @@ use crate::world::World;
 use consensus::Instant;
 
 impl<S: Stack> Checker<Raft<S>> {
-    /// A member has answered a read at once, from its lease.
+    /// Checks a read served immediately under the leader lease.
     pub(crate) fn check_lease_read(&mut self, member: usize) {
         let record = &self.members[member];
         if self.protocol.settings.lease_reads && record.is_leader() && self.last_led_epoch > record.term {
@@ -21,7 +21,7 @@ impl<S: Stack> Checker<Raft<S>> {
         }
     }
 
-    /// A leader must have heard from a quorum.
+    /// Checks that a leader has had recent contact with a quorum.
     pub(crate) fn check_quorum_heard(&mut self, member: usize, now: Instant) {
         if !self.protocol.settings.check_quorum || now <= self.members[member].protocol.quorum_valid_until {
             return;
@@ -29,19 +29,19 @@ impl<S: Stack> Checker<Raft<S>> {
         let (timeout, heartbeat) = (self.protocol.settings.election_timeout, self.protocol.settings.heartbeat_interval);
         let heard = self.quorum_heard(member, now);
         let record = &self.members[member];
-        // After a pause the leader may first wait for the others' messages, once for each silence.
+        // After a pause, the leader gets a grace period to receive messages, once per loss of contact.
         let excused = record.protocol.resumed_at + timeout / 2 + heartbeat;
         let until = (heard + timeout).max(excused);
         self.members[member].protocol.quorum_valid_until = until;
         if now > until {
-            let what = format!("leader {} last heard a quorum {} ms ago", member + 1, (now.since(until) + timeout).as_millis());
+            let what = format!("leader {} has had no contact with a quorum for {} ms", member + 1, (now.since(until) + timeout).as_millis());
             self.violate(Invariant::LeaderHearsQuorum, what);
         }
     }
 }
 
 impl<S: Stack> Checker<Raft<S>> {
-    /// Records a step. A member may say that it was paused before. That counts if it is true, and once for each silence.
+    /// Records a step. A reported pause is accepted only if it really occurred, and only once per loss of contact.
     pub(crate) fn note_step(&mut self, member: usize, now: Instant, was_away: bool) {
         let heard = was_away.then(|| self.quorum_heard(member, now));
         let heartbeat = self.protocol.settings.heartbeat_interval;
@@ -52,7 +52,7 @@ impl<S: Stack> Checker<Raft<S>> {
         protocol.last_step = now;
     }
 
-    /// When a leader last heard from a quorum, itself included.
+    /// Time of the leader's last contact with a quorum, counting itself.
     fn quorum_heard(&self, member: usize, now: Instant) -> Instant {
         let record = &self.members[member];
         let heard = self.configuration_of(member).reached(|id| {
@@ -64,7 +64,7 @@ impl<S: Stack> Checker<Raft<S>> {
 }
 
 impl<S: Stack> World<Raft<S>> {
-    /// When a member is elected, no other one may still hold a read lease of an earlier term, by its own clock.
+    /// Checks, on election, that no other member still holds a read lease of an earlier term according to its local clock.
     pub(crate) fn check_leases(&mut self, leader: usize, term: u64) {
         for (other, it) in self.members.iter().enumerate().filter(|&(other, _)| other != leader) {
             let Some(process) = &it.process else { continue };
@@ -72,7 +72,7 @@ impl<S: Stack> World<Raft<S>> {
             let holds = raft.lease_until().is_some_and(|until| until > it.clock.read(self.now));
             if holds && raft.term() < term && raft.role() == consensus::Role::Leader {
                 let what = format!(
-                    "member {} leads term {term} while {} holds its lease of term {}",
+                    "member {} is leader of term {term} while member {} still holds a lease from term {}",
                     leader + 1,
                     other + 1,
                     raft.term()

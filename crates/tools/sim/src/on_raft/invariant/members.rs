@@ -1,7 +1,7 @@
-//! 13 and 14: the quorums of all members that decide at the same time overlap, and learners only answer.
+//! Invariants 13 and 14: the quorums of concurrently active configurations intersect, and learners vote but never campaign.
 //!
-//! The checker follows the committed changes by itself. A member counts by the configuration at the last entry that it has applied,
-//! from the moment when its protocol is told of that.
+//! The checker tracks committed changes independently. A member's active configuration is the one at the last applied entry
+//! reported to its protocol.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -12,12 +12,13 @@ use consensus::{Configuration, Instant, NodeId, Output};
 use raft::{Body, Decision, Message};
 
 impl<S: Stack> Checker<Raft<S>> {
-    /// The configuration by which a member decides.
+    /// The member's active configuration.
     pub(crate) fn configuration_of(&self, member: usize) -> &Configuration {
         self.protocol.configuration_at(self.members[member].protocol.told_applied)
     }
 
-    /// Whether those are a quorum for a member, or were before the last change that it has applied: what it says may have waited for its disk.
+    /// Whether `holds` selects a quorum of the member's active or previous configuration. A message may have been waiting for a
+    /// sync since before the change.
     pub(crate) fn was_quorum_for(&self, member: usize, holds: impl Fn(NodeId) -> bool) -> bool {
         self.configuration_of(member).is_quorum(&holds) || self.configuration_before(member).is_quorum(&holds)
     }
@@ -26,13 +27,14 @@ impl<S: Stack> Checker<Raft<S>> {
         self.protocol.configuration_before(self.members[member].protocol.told_applied)
     }
 
-    /// A member has decided something. Others may decide by the newest configuration: no quorum of it may do without those that this one asked.
+    /// Checks, after an election or commit, that the member's quorums intersect those of the newest configuration, which other
+    /// members may be using.
     pub(crate) fn check_overlap(&mut self, member: usize) {
         let (own, newest) = (self.configuration_of(member), self.protocol.newest());
-        // Who wins a term that is over decides nothing.
+        // Winning a superseded term has no effect.
         if self.members[member].term >= self.last_led_epoch && !share_quorums(own, newest) {
             let what = format!(
-                "member {} decides by the voters {:?}, while the voters {:?} can decide without them",
+                "member {} uses voters {:?}, but voters {:?} can form a disjoint quorum",
                 member + 1,
                 own.voters,
                 newest.voters
@@ -41,7 +43,7 @@ impl<S: Stack> Checker<Raft<S>> {
         }
     }
 
-    /// A member has applied a change. Those who vote from now on had no time to be heard.
+    /// Records an applied configuration change. New voters count as just contacted, since they have had no time to respond.
     pub(crate) fn on_reconfigured(&mut self, member: usize, now: Instant) {
         let record = &mut self.members[member];
         if let Some(place) = self.protocol.next_change(record.protocol.told_applied).filter(|&place| place <= record.applied) {
@@ -56,7 +58,7 @@ impl<S: Stack> Checker<Raft<S>> {
         }
     }
 
-    /// A learner does not stand. But it answers candidates, who may know better whether it is a voter by now.
+    /// A learner must not campaign, but must respond to candidates, which may already know of its promotion.
     pub(crate) fn check_learner(&mut self, member: usize, input_record: InputSummary, outputs: &[Output<Message, Decision>]) {
         let votes = |configuration: &Configuration| configuration.voters.contains(&self.members[member].id);
         if votes(self.configuration_of(member)) || votes(self.configuration_before(member)) {
@@ -77,9 +79,9 @@ impl<S: Stack> Checker<Raft<S>> {
         let asked = matches!(input_record, InputSummary::Received { term, message: CheckerMessageSummary::VoteRequest { .. }, .. }
             if term > self.members[member].term);
         if outputs.iter().any(stands) {
-            self.violate(Invariant::LearnersAnswer, format!("member {} is no voter, and stands for election", member + 1));
+            self.violate(Invariant::LearnersAnswer, format!("non-voter {} is campaigning", member + 1));
         } else if asked && !outputs.iter().any(judges) {
-            self.violate(Invariant::LearnersAnswer, format!("member {} is no voter, and ignores a candidate", member + 1));
+            self.violate(Invariant::LearnersAnswer, format!("non-voter {} ignored a vote request", member + 1));
         }
     }
 }

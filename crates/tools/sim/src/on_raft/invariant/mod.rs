@@ -1,4 +1,4 @@
-//! Raft's own invariants.
+//! Raft-specific invariants.
 
 mod append;
 mod election;

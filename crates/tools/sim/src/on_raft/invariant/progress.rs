@@ -1,4 +1,4 @@
-//! 19: what a leader knows about its followers is consistent.
+//! Invariant 19: the leader's replication progress is consistent.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -19,7 +19,8 @@ impl<S: Stack> Checker<Raft<S>> {
         }
         if let Some((id, matched, next, before)) = wrong {
             let what = format!(
-                "leader {} with a log up to {last} believes {id} to match up to {matched} (before: {before}), next {next}",
+                "leader {} with last index {last} has invalid progress for {id}: match {matched} (previously {before}), \
+                 next {next}",
                 member + 1
             );
             self.violate(Invariant::ProgressIsSound, what);

@@ -1,4 +1,4 @@
-//! 11: each request for the commit index, and each heartbeat round, has a context of its own.
+//! Invariant 11: each read index request and each heartbeat round has a unique context.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -6,7 +6,8 @@ use crate::on_raft::input_record::ContextHash;
 use crate::on_raft::{Raft, Stack};
 
 impl<S: Stack> Checker<Raft<S>> {
-    /// A request for the commit index must have its own context. The same process may repeat a request: then any answer is valid.
+    /// Checks that a read index context is not reused across restarts. The same process may retry a request, in which case any
+    /// response is valid.
     pub(crate) fn check_context(&mut self, member: usize, context: &[u8]) {
         let incarnation = self.members[member].incarnation;
         if self
@@ -15,13 +16,13 @@ impl<S: Stack> Checker<Raft<S>> {
             .insert((member, ContextHash::of(context)), incarnation)
             .is_some_and(|earlier| earlier != incarnation)
         {
-            let what = format!("member {} asked in two lives with the context {context:02x?}", member + 1);
+            let what = format!("member {} reused read index context {context:02x?} after a restart", member + 1);
             self.violate(Invariant::ReadsAreFresh, what);
         }
     }
 
-    /// A leader asks a quorum whether it still leads. A late answer must not count for another round, whatever its leader or
-    /// term.
+    /// Checks that a leadership confirmation round has a fresh context, so that a late response cannot count toward another round
+    /// of any leader or term.
     pub(crate) fn check_round(&mut self, member: usize, bytes: &[u8]) {
         let context = ContextHash::of(bytes);
         let protocol = &mut self.members[member].protocol;
@@ -30,12 +31,12 @@ impl<S: Stack> Checker<Raft<S>> {
         }
         protocol.round = Some((context, 1 << member));
         if !self.protocol.rounds.insert(context) {
-            let what = format!("leader {} begins a round with the context {bytes:02x?} of an earlier one", member + 1);
+            let what = format!("leader {} reused heartbeat context {bytes:02x?} for a new round", member + 1);
             self.violate(Invariant::ReadsAreFresh, what);
         }
     }
 
-    /// A member has answered a heartbeat round. The round ends when a quorum has.
+    /// Records a heartbeat response. The round completes once a quorum has responded.
     pub(crate) fn on_heartbeat_ack(&mut self, member: usize, from: usize, context: ContextHash) {
         let Some((open, answered)) = self.members[member].protocol.round.filter(|&(open, _)| open == context) else { return };
         let answered = answered | 1 << from;

@@ -1,4 +1,4 @@
-//! 17: a snapshot holds only committed entries, whatever its term. So a member that lacks them must install it.
+//! Invariant 17: a snapshot of any term contains only committed entries, so a member that lacks them must install it.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -7,7 +7,7 @@ use consensus::{Consensus, Output, Position, Role};
 use raft::{Decision, Message};
 
 impl<S: Stack> Checker<Raft<S>> {
-    /// Checks the step of a member to which a snapshot has arrived.
+    /// Checks the step in which a member received a snapshot.
     pub(crate) fn check_snapshot_taken(
         &mut self,
         member: usize,
@@ -20,7 +20,7 @@ impl<S: Stack> Checker<Raft<S>> {
         let leads = matches!(raft.role(), Role::Leader);
         if !taken && !another && !leads && raft.committed().index < position.index {
             let what = format!(
-                "member {} knows of {} to be committed, and threw a snapshot of {position} away",
+                "member {} with commit position {} discarded the snapshot at {position}",
                 member + 1,
                 raft.committed()
             );

@@ -1,4 +1,4 @@
-//! One established leader an epoch, durable epochs, and complete logs of leaders.
+//! One established leader per epoch, durable epochs, and leader completeness.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -6,16 +6,17 @@ use crate::on_zab::{Stack, Zab};
 use consensus::{NodeId, Persist, Promise};
 
 impl<S: Stack> Checker<Zab<S>> {
-    /// A member has established its epoch: a quorum has acknowledged the initial history.
+    /// Checks a newly established epoch: a quorum must have acknowledged its initial history.
     pub(crate) fn on_leader_elected(&mut self, member: usize, epoch: u64) {
         let record = &mut self.members[member];
         record.protocol.established_epoch = epoch;
-        // It may have started from a snapshot that was not committed then. Now it is, though the member's own position does not move.
+        // The leader may have started from an uncommitted snapshot. That is now committed, although the leader's commit position
+        // does not advance.
         record.commit = record.commit.min(self.committed.len() as u64);
         let (id, incarnation, last) = (record.id, record.incarnation, record.last());
         self.leader_changes += 1;
         if let Some(&(other, other_incarnation)) = self.leaders.get(&epoch) {
-            let what = format!("{other} (life {other_incarnation}) and {id} (life {incarnation}) both led epoch {epoch}");
+            let what = format!("two leaders in epoch {epoch}: {other} (incarnation {other_incarnation}) and {id} (incarnation {incarnation})");
             self.violate(Invariant::OneLeaderATerm, what);
         }
         self.leaders.insert(epoch, (id, incarnation));
@@ -28,25 +29,25 @@ impl<S: Stack> Checker<Zab<S>> {
         if !is_quorum {
             let keepers: Vec<NodeId> = self.members.iter().map(|record| record.id).filter(|&id| keeps(id)).collect();
             let what =
-                format!("{id} leads epoch {epoch}; its history and currentEpoch are on the disks of {keepers:?}, no quorum");
+                format!("{id} established epoch {epoch} without a quorum: history and currentEpoch synced only on {keepers:?}");
             self.violate(Invariant::SyncedBeforeSaid, what);
         }
-        // If clocks stand still, the last acknowledgement may come so late that other leaders have followed.
+        // With frozen clocks, the last ack may arrive after later leaders were elected.
         let before = self.committed.partition_point(|logged| logged.position.epoch < epoch);
         if let Some(&logged) = self.committed[..before].last()
             && self.members[member].log.get(before - 1) != Some(&logged)
         {
             let what =
-                format!("{id} leads epoch {epoch} with a log up to {last}, and lacks {}, which is committed", logged.position);
+                format!("leader {id} of epoch {epoch} with last entry {last} lacks committed entry {}", logged.position);
             self.violate(Invariant::LeaderCompleteness, what);
         }
     }
 
-    /// Whether a member has synced this epoch and its initial history. Also true if it had done so when it acknowledged them, and
-    /// has a later epoch now.
+    /// Whether a member has synced this epoch and its initial history, or had when it acknowledged them before moving to a later
+    /// epoch.
     fn has_synced_epoch(&self, member: usize, epoch: u64, leader: NodeId) -> bool {
         let record = &self.members[member];
-        // It may have lost what it acknowledged. The leader may still count it.
+        // A leader may still count an ack from a member that has since lost its data.
         record.damaged
             || record.promise_synced.current == epoch
                 && self.has_initial_history(member, epoch, leader, record.synced) != Some(false)
@@ -70,7 +71,7 @@ impl<S: Stack> Checker<Zab<S>> {
         let initial = self.protocol.initial.get(&(record.term, record.id)).map_or(0, |initial| initial.0);
         if first.position.epoch != record.protocol.established_epoch || record.applied < initial {
             let what = format!(
-                "leader {} of epoch {} proposed {} with {} of the {initial} entries applied with which the epoch began",
+                "leader {} of epoch {} proposed {} after applying {} of the {initial} entries in its initial history",
                 member + 1,
                 record.protocol.established_epoch,
                 first.position,
@@ -80,7 +81,7 @@ impl<S: Stack> Checker<Zab<S>> {
         }
     }
 
-    /// A member is about to lead: its log is the initial history of the epoch.
+    /// Records a prospective leader's log as the initial history of `epoch`.
     pub(crate) fn record_initial_history(&mut self, member: usize, epoch: u64) {
         let record = &self.members[member];
         let initial = (record.log.len() as u64, record.log.last().copied());
@@ -103,7 +104,7 @@ impl<S: Stack> Checker<Zab<S>> {
         let upto = self.members[member].log.len() as u64;
         if self.has_initial_history(member, promise.current, leader, upto) == Some(false) {
             let what = format!(
-                "member {} takes currentEpoch {} without the history with which {leader} begins it",
+                "member {} set currentEpoch {} without the initial history of leader {leader}",
                 member + 1,
                 promise.current
             );

@@ -7,12 +7,12 @@ use crate::on_zab::{Stack, Zab};
 use consensus::{Entry, Position};
 
 impl<S: Stack> Checker<Zab<S>> {
-    /// A learner acknowledges NEWLEADER.
+    /// Checks a learner's ack of NEWLEADER.
     pub(crate) fn check_synchronized(&mut self, member: usize, leader: usize, epoch: u64) {
         let record = &self.members[member];
         if record.promise_synced.current != epoch {
             let what = format!(
-                "member {} acknowledged NEWLEADER of epoch {epoch}; on its disk is currentEpoch {}",
+                "member {} acknowledged NEWLEADER of epoch {epoch}, but its synced currentEpoch is {}",
                 member + 1,
                 record.promise_synced.current
             );
@@ -21,7 +21,7 @@ impl<S: Stack> Checker<Zab<S>> {
         if let Some(last) = record.protocol.sync.history_at_new_leader
             && self.histories.place(last).is_none_or(|place| !self.holds_synced(member, place, last))
         {
-            let what = format!("member {} acknowledged NEWLEADER; on its disk is not all up to {last}", member + 1);
+            let what = format!("member {} acknowledged NEWLEADER before syncing up to {last}", member + 1);
             return self.violate(Invariant::SyncedBeforeSaid, what);
         }
         let leads = &self.members[leader];
@@ -34,7 +34,7 @@ impl<S: Stack> Checker<Zab<S>> {
         let shared = record.log.last().is_none_or(|logged| leads.log.get(record.log.len() - 1) == Some(logged));
         if lasts && !shared {
             let what = format!(
-                "member {} acknowledged NEWLEADER of {} with a log up to {}, which is no prefix of its leader's",
+                "member {} acknowledged NEWLEADER from {}, but its log up to {} is not a prefix of the leader's",
                 member + 1,
                 leader + 1,
                 record.last()
@@ -43,7 +43,7 @@ impl<S: Stack> Checker<Zab<S>> {
         }
     }
 
-    /// Whether a member has synced the entry at `place`, which has this position.
+    /// Whether the member's entry at `ordinal` is synced and has this `position`.
     pub(crate) fn holds_synced(&self, member: usize, place: u64, position: Position) -> bool {
         let record = &self.members[member];
         place == 0
@@ -53,12 +53,12 @@ impl<S: Stack> Checker<Zab<S>> {
     /// A server applies only entries that its own log has synced.
     pub(crate) fn check_applies_synced(&mut self, member: usize, last: Position) {
         if self.histories.place(last).is_none_or(|place| !self.holds_synced(member, place, last)) {
-            let what = format!("member {} applies {last} before its log has synced it", member + 1);
+            let what = format!("member {} applied {last} before syncing it", member + 1);
             self.violate(Invariant::SyncedBeforeSaid, what);
         }
     }
 
-    /// A learner begins to install a snapshot and the entries after it.
+    /// Checks a snapshot and the following entries that a learner starts to install.
     pub(crate) fn on_merge(&mut self, member: usize, position: Position, entries: &[Entry]) {
         let last = entries.last().map_or(position, |entry| entry.position);
         let sound = entries.iter().all(|entry| {
@@ -66,17 +66,17 @@ impl<S: Stack> Checker<Zab<S>> {
             known.is_some_and(|(before, logged)| prefix_hash(before, entry) == logged.prefix_hash)
         });
         let Some(log) = self.histories.log_up_to(last).filter(|_| sound) else {
-            let what = format!("member {} installs a snapshot of {position} and more up to {last}, which nobody has", member + 1);
+            let what = format!("member {} is installing a snapshot at {position} and entries up to {last} that match no known history", member + 1);
             return self.violate(Invariant::SnapshotsAreWhole, what);
         };
-        // Until the snapshot is installed the disk still holds the old log. It counts as far as both are equal.
+        // The old log stays on disk until the snapshot is installed. Only the common prefix counts as synced.
         let record = &mut self.members[member];
         let agreed = record.log.iter().zip(&log).take_while(|(old, new)| old == new).count() as u64;
         record.truncate(agreed);
         record.log = log;
     }
 
-    /// The end of the part of a member's log that is synced and equal to the history of the incoming snapshot.
+    /// The end of the synced prefix that a member's log shares with the incoming snapshot's history.
     pub(crate) fn synced_prefix(&self, member: usize) -> Position {
         let record = &self.members[member];
         (record.synced as usize)
@@ -85,7 +85,7 @@ impl<S: Stack> Checker<Zab<S>> {
             .map_or(Position::ZERO, |logged| logged.position)
     }
 
-    /// The snapshot and its entries are installed and durable.
+    /// Records that the snapshot and its entries are installed and durable.
     pub(crate) fn on_merged(&mut self, member: usize, position: Position) {
         self.on_installed(member, position);
         self.members[member].protocol.sync.history_end = Some(position);

@@ -1,5 +1,5 @@
-//! Lists of servers that the log changes (`reconfig`). What is committed is on a quorum of the list that counts for it, and a change on a quorum of
-//! the list before it, too. Nobody goes by a list alone that is not committed.
+//! Invariants of dynamic reconfiguration (`reconfig`). A committed entry is on a quorum of its membership, and a membership
+//! change is also on a quorum of the previous one. No server relies solely on an uncommitted membership.
 
 use crate::checker::Checker;
 use crate::history::EntryRecord;
@@ -9,7 +9,7 @@ use consensus::{NodeId, Position};
 use zab::Membership;
 
 impl<S: Stack> Checker<Zab<S>> {
-    /// A server goes by these lists from now on: the one in force, and then those that are pending.
+    /// Records a server's memberships: the active one, followed by the pending ones.
     pub(crate) fn on_memberships(&mut self, member: usize, memberships: &[Membership]) {
         for Membership { version, configuration, .. } in memberships {
             if *version > Position::ZERO && !self.protocol.lists.contains_key(version) {
@@ -19,13 +19,13 @@ impl<S: Stack> Checker<Zab<S>> {
         }
         let present = memberships.first().map_or(Position::ZERO, |membership| membership.version);
         if present != Position::ZERO && !self.is_in_force(present) {
-            let what = format!("member {} goes by the list of {present} alone, which is not committed", member + 1);
+            let what = format!("member {} activated the uncommitted membership {present}", member + 1);
             self.violate(Invariant::ConfigurationsOverlap, what);
         }
     }
 
-    /// The first server that tries to lead numbers the list from zoo.cfg with its epoch. A later leader may be the first to establish that list. All
-    /// other lists have the number of their transaction.
+    /// The membership from zoo.cfg is versioned with the epoch of the first prospective leader, though a later leader may be the
+    /// first to establish it. Every other version is the zxid of its transaction.
     fn is_in_force(&self, version: Position) -> bool {
         if version.index == 0 {
             return self.last_led_epoch >= version.epoch;
@@ -34,7 +34,7 @@ impl<S: Stack> Checker<Zab<S>> {
         self.committed.get(place.wrapping_sub(1)).is_some_and(|logged| logged.position == version)
     }
 
-    /// An entry is committed, as the checker learns for the first time.
+    /// Checks the quorums of a newly committed entry.
     pub(crate) fn check_list_quorum(&mut self, place: u64, logged: EntryRecord) {
         let Some(present) = &self.protocol.in_force else { return };
         let new = self.protocol.lists.get(&logged.position);
@@ -43,7 +43,7 @@ impl<S: Stack> Checker<Zab<S>> {
         let missing = [present].into_iter().chain(new).find(|list| !list.is_quorum(|id| keepers.contains(&id)));
         let what = missing.map(|list| {
             let position = logged.position;
-            format!("{position} is committed and on the disks of {keepers:?}, which are no quorum of {:?}", list.voters)
+            format!("{position} is committed, but synced only on {keepers:?}, not a quorum of {:?}", list.voters)
         });
         if let Some(new) = new {
             self.protocol.in_force = Some(new.clone());

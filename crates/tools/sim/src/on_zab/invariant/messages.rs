@@ -1,4 +1,4 @@
-//! Every message is legal in the state of its sender. ACK, COMMIT and PROPOSAL come in the order of zxids.
+//! Every message is legal in its sender's state. ACK, COMMIT and PROPOSAL are sent in zxid order.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -7,29 +7,29 @@ use consensus::Position;
 use zab::Packet;
 
 impl<S: Stack> Checker<Zab<S>> {
-    /// A learner sends a packet to its leader.
+    /// Checks a packet from a learner to its leader.
     pub(crate) fn check_learner_says(&mut self, member: usize, leader: usize, packet: &Packet) {
         let record = &self.members[member];
         let (promise, synced, acknowledged) = (record.promise, record.promise_synced, record.protocol.sync.acknowledged);
         if record.is_leader() {
-            return self.illegal(member, leader, packet, "it leads itself");
+            return self.illegal(member, leader, packet, "sender is a leader");
         }
         match *packet {
             Packet::LearnerInfo { accepted, .. } if accepted != promise.epoch => {
-                self.illegal(member, leader, packet, "that is not its acceptedEpoch");
+                self.illegal(member, leader, packet, "epoch differs from the sender's acceptedEpoch");
             }
             Packet::AckEpoch { .. } if synced.epoch != promise.epoch => {
-                let what = format!("member {} accepted epoch {}; on its disk is {}", member + 1, promise.epoch, synced.epoch);
+                let what = format!("member {} acknowledged epoch {}, but its synced acceptedEpoch is {}", member + 1, promise.epoch, synced.epoch);
                 self.violate(Invariant::EpochsAreDurable, what);
             }
             Packet::Ack { position } if position.index == 0 => self.check_synchronized(member, leader, position.epoch),
             Packet::Ack { position } => {
                 self.members[member].protocol.sync.acknowledged = position;
                 if position < acknowledged {
-                    return self.illegal(member, leader, packet, "it has acknowledged more");
+                    return self.illegal(member, leader, packet, "a later zxid was already acknowledged");
                 }
                 if self.histories.place(position).is_none_or(|place| !self.holds_synced(member, place, position)) {
-                    let what = format!("member {} acknowledged {position}, which its log has not synced", member + 1);
+                    let what = format!("member {} acknowledged {position} before syncing it", member + 1);
                     self.violate(Invariant::SyncedBeforeSaid, what);
                 }
             }
@@ -37,11 +37,11 @@ impl<S: Stack> Checker<Zab<S>> {
         }
     }
 
-    /// A leader sends a packet to a learner, or a follower to its observer.
+    /// Checks a packet from a leader to a learner, or from a follower to its observer.
     pub(crate) fn check_leader_says(&mut self, member: usize, to: usize, packet: &Packet) {
         let is_master = self.is_master_of(member, to);
         if !self.is_or_was_leader(member) && !is_master {
-            return self.illegal(member, to, packet, "it does not lead");
+            return self.illegal(member, to, packet, "sender is not the leader");
         }
         let record = &self.members[member];
         let (term, established) = (record.term, is_master || record.protocol.established_epoch == record.term);
@@ -54,7 +54,7 @@ impl<S: Stack> Checker<Zab<S>> {
                 }
                 let wrong = sent.epoch || *epoch != term || self.members[member].promise_synced.epoch != *epoch;
                 sent.epoch = true;
-                wrong.then_some("out of turn, or not its epoch, or not on its disk")
+                wrong.then_some("duplicate, wrong epoch, or epoch not synced")
             }
             Packet::Diff { .. } | Packet::Truncate { .. } | Packet::Snapshot { .. } => {
                 let wrong = !sent.epoch || sent.sync_started;
@@ -64,18 +64,18 @@ impl<S: Stack> Checker<Zab<S>> {
                     _ => Position::ZERO,
                 };
                 sent.committed = sent.proposed;
-                wrong.then_some("out of turn")
+                wrong.then_some("wrong protocol phase")
             }
             Packet::Proposal { entry } => {
                 let wrong = !sent.sync_started || entry.position <= sent.proposed || observes && sent.new_leader;
                 sent.proposed = entry.position;
-                wrong.then_some("out of turn, or out of order")
+                wrong.then_some("wrong protocol phase, or out of zxid order")
             }
             Packet::Inform { entry } => {
                 let wrong = !sent.new_leader || entry.position <= sent.proposed || !observes;
                 sent.proposed = entry.position;
                 sent.committed = entry.position;
-                wrong.then_some("out of turn, or out of order, or not for a voter")
+                wrong.then_some("wrong protocol phase, out of zxid order, or sent to a voter")
             }
             Packet::Commit { position } | Packet::Activate { position } => {
                 let wrong = *position <= sent.committed || *position > sent.proposed;
@@ -85,16 +85,16 @@ impl<S: Stack> Checker<Zab<S>> {
             Packet::NewLeader { epoch } => {
                 let wrong = !sent.sync_started || sent.new_leader || *epoch != term;
                 sent.new_leader = true;
-                wrong.then_some("out of turn")
+                wrong.then_some("wrong protocol phase or epoch")
             }
             Packet::UpToDate => {
                 let wrong = !sent.new_leader || sent.up_to_date || !established;
                 sent.up_to_date = true;
-                wrong.then_some("out of turn, or before its epoch is established")
+                wrong.then_some("wrong protocol phase, or epoch not established")
             }
             Packet::Ping { .. } => (!sent.new_leader).then_some("before NEWLEADER"),
             Packet::Sync => (!sent.up_to_date).then_some("before UPTODATE"),
-            _ => Some("nobody asked for that"),
+            _ => Some("unexpected packet type"),
         };
         self.members[member].protocol.sent[to] = sent;
         if let Some(why) = wrong {
@@ -103,7 +103,7 @@ impl<S: Stack> Checker<Zab<S>> {
         self.check_leader_holds(member, to, packet);
     }
 
-    /// What a leader sends is in its log, and what it calls committed during the broadcast is committed.
+    /// Checks that a leader sends only entries from its log, and that commits in the broadcast phase are genuine.
     fn check_leader_holds(&mut self, member: usize, to: usize, packet: &Packet) {
         let (position, commits) = match packet {
             Packet::Proposal { entry } => (entry.position, false),
@@ -117,22 +117,22 @@ impl<S: Stack> Checker<Zab<S>> {
         let held =
             self.members[member].log.get((place as usize).wrapping_sub(1)).is_some_and(|logged| logged.position == position);
         if !held {
-            return self.illegal(member, to, packet, "that is not in its log");
+            return self.illegal(member, to, packet, "entry is not in the sender's log");
         }
         if self.is_master_of(member, to) {
             if self.committed.get(place as usize - 1).is_none_or(|logged| logged.position != position) {
-                self.illegal(member, to, packet, "a follower tells its observers only what is committed");
+                self.illegal(member, to, packet, "a follower may send only committed entries to observers");
             }
             return;
         }
         // The leader's own commit index is checked after the step, because this step may have raised it.
         if commits && self.members[member].protocol.established_epoch == 0 && !self.members[member].protocol.led_before_step {
-            self.illegal(member, to, packet, "it has established no epoch");
+            self.illegal(member, to, packet, "sender has not established an epoch");
         }
     }
 
     fn illegal(&mut self, member: usize, to: usize, packet: &Packet, why: &str) {
-        let what = format!("member {} said to member {}: {packet:?}; {why}", member + 1, to + 1);
+        let what = format!("member {} sent an illegal packet to member {}: {packet:?}; {why}", member + 1, to + 1);
         self.violate(Invariant::MessagesAreLegal, what);
     }
 }

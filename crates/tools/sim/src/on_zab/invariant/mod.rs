@@ -1,4 +1,4 @@
-//! Zab's own invariants.
+//! Zab-specific invariants.
 
 mod epoch;
 mod history;
