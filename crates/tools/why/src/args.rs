@@ -6,11 +6,12 @@ use std::path::PathBuf;
 
 #[derive(Args, Clone, Debug)]
 pub struct WhyArgs {
-    /// Members' data folders, folders of these, copies of journals, or URLs of running members [default: the folders of `quorate dev`]
+    /// Member data directories, their parent directories, journal files, or URLs of running members [default: the `quorate dev`
+    /// directories]
     pub(crate) places: Vec<PathBuf>,
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
-    /// Every change of the leader, each in short, and not the last one alone
+    /// Summarize every leader change instead of explaining only the last one
     #[arg(long)]
     pub(crate) all: bool,
 }

@@ -9,17 +9,18 @@ use super::leader_period::LeaderPeriod;
 use ending::LeadershipEndEvidence;
 use jiff::Timestamp;
 
-/// Why a member lost leadership, and since when no write could succeed, if that is known.
+/// The cause of a leadership loss. `outage_start` is the time when writes became unavailable, if known.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct LeadershipLossCause {
     pub(super) sentence: String,
     pub(super) advice: Option<String>,
     pub(super) from: Option<Timestamp>,
-    /// The first sign of the end.
+    /// Time of the first symptom.
     pub(super) begun: Timestamp,
 }
 
-/// What the leader itself wrote down comes before what others made of it, and what explains more before what explains less.
+/// Tries each diagnosis in priority order: the leader's own records before its peers' observations, and specific causes before
+/// general ones.
 fn find(end: &LeadershipEndEvidence<'_>) -> Option<LeadershipLossCause> {
     let own = end.was_removed().or_else(|| end.all_were_down()).or_else(|| end.hung_disk()).or_else(|| end.stood_still());
     let own = own.or_else(|| end.was_stopped()).or_else(|| end.ended_by_itself()).or_else(|| end.handed_over());
@@ -28,13 +29,14 @@ fn find(end: &LeadershipEndEvidence<'_>) -> Option<LeadershipLossCause> {
 }
 
 impl LeadershipLossCause {
-    /// Why `ended` gave way to `next`; without a next one, `None` means that there is no sign of an end.
+    /// Diagnoses why `ended` was succeeded by `next`. With no successor, returns `None` unless there is evidence that leadership
+    /// was lost.
     pub(super) fn of(journals: &Journals, ended: &LeaderPeriod, next: Option<&LeaderPeriod>) -> Option<LeadershipLossCause> {
         let end = LeadershipEndEvidence::find(journals, ended, next).filter(|end| next.is_some() || end.is_sure())?;
         find(&end).or_else(|| {
             next?;
-            let sentence = format!("these journals do not say what became of {}", ended.leader);
-            Some(end.cause(sentence, Some("give the journals of all members".to_owned())))
+            let sentence = format!("the journals do not show why {} lost leadership", ended.leader);
+            Some(end.cause(sentence, Some("provide the journals of all members".to_owned())))
         })
     }
 }

@@ -1,10 +1,11 @@
-//! Converts all times to the clock that most members share. Members' clocks differ, and a clock may be set while a member runs.
+//! Corrects clock skew and clock jumps by converting all timestamps to the clock that most members share.
 //!
-//! Two members write of the same moment when one stands for election and the other votes for it, and when ZooKeeper's servers elect a leader:
+//! Offsets are estimated from events that several members record at nearly the same time: a campaign and its votes, or the end of
+//! a ZooKeeper election.
 //!
 //! ```text
-//!   m1   05:00:01.200  stood for election in term 7         ┐ the clock of m2 is an hour ahead,
-//!   m2   06:00:01.203  voted for m1 in term 7               ┘ or one of the two is wrong otherwise
+//!   m1   05:00:01.200  campaigns in term 7       ┐ the clock of m2 is one hour ahead,
+//!   m2   06:00:01.203  votes for m1 in term 7    ┘ or that of m1 is behind
 //! ```
 
 use super::entry::Entry;
@@ -13,22 +14,22 @@ use jiff::{SignedDuration, Timestamp};
 use journal::Event;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A vote may be late. One that seems later than this is from another clock …
+/// Maximum plausible delay of a vote. A larger difference is treated as clock skew.
 const LATE: SignedDuration = SignedDuration::from_secs(5);
-/// … and so are several that are late by the same time …
+/// Maximum spread for several smaller differences to count as a consistent skew.
 const SAME: SignedDuration = SignedDuration::from_millis(300);
-/// … if that is worth a word.
+/// Minimum skew worth reporting.
 const LITTLE: SignedDuration = SignedDuration::from_millis(500);
-/// A machine that slept is missed from the moment on when it fell asleep, give or take this.
+/// Tolerance when matching the start of a host suspend to the time when peers lost contact.
 const MISSED: SignedDuration = SignedDuration::from_secs(3);
 
-/// A server that looks for a leader longer than this was perhaps cut off, and learns the election's result late.
+/// A server that is LOOKING for longer than this may have been partitioned and may learn the result late.
 const CUT_OFF: SignedDuration = SignedDuration::from_secs(2);
 
-/// How far each clock is ahead.
+/// Offset of each clock; positive if it is ahead.
 type OffsetsByClock = BTreeMap<usize, SignedDuration>;
 
-/// Puts `entries` on one clock, and says whose clock was another.
+/// Converts `entries` to a common clock and returns a warning for each skewed member.
 pub(super) fn align(entries: &mut [Entry]) -> Vec<String> {
     let differences = differences(entries);
     let owners: BTreeMap<usize, &str> = entries.iter().map(|entry| (entry.clock, entry.member.as_str())).collect();
@@ -44,12 +45,12 @@ pub(super) fn align(entries: &mut [Entry]) -> Vec<String> {
     }
     let remark = |(member, ahead): (String, SignedDuration)| {
         let way = if ahead.is_positive() { "ahead of" } else { "behind" };
-        format!("The clock of {member} was {} {way} the others'. Its lines are shown with their times.", exact(ahead.abs()))
+        format!("The clock of {member} was {} {way} the other members. Its timestamps have been adjusted.", exact(ahead.abs()))
     };
     told.into_iter().map(remark).collect()
 }
 
-/// Pairs of clocks of which it is known by how much the second is ahead of the first.
+/// Returns `(first, second, offset)` for each pair of clocks where the offset of the second from the first is known.
 fn differences(entries: &[Entry]) -> Vec<(usize, usize, SignedDuration)> {
     let mut found = Vec::new();
     let mut pairs = BTreeMap::<(usize, usize), Vec<SignedDuration>>::new();
@@ -82,17 +83,17 @@ fn differences(entries: &[Entry]) -> Vec<(usize, usize, SignedDuration)> {
     found
 }
 
-/// An occurrence that several members record at about the same time.
+/// An event that several members record at about the same time.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum SharedMoment<'a> {
     Campaign { candidate: &'a str, term: u64 },
     Election { leader: &'a str, round: i64, epoch: u64 },
 }
 
-/// What several members write of at the same moment: by which clock, and when.
+/// Maps each shared event to the clocks and timestamps with which it was recorded.
 fn moments(entries: &[Entry]) -> BTreeMap<SharedMoment<'_>, Vec<(usize, Timestamp)>> {
     let mut moments = BTreeMap::<_, Vec<(usize, Timestamp)>>::new();
-    // The election that a server took part in last. Rounds are counted anew by each process, epochs are not.
+    // Each server's latest election. Rounds reset when a process restarts, so the epoch is needed to identify one.
     let mut elected = BTreeMap::<usize, (&str, i64, Timestamp)>::new();
     let mut looked = BTreeMap::<usize, Timestamp>::new();
     for entry in entries {
@@ -124,7 +125,8 @@ fn moments(entries: &[Entry]) -> BTreeMap<SharedMoment<'_>, Vec<(usize, Timestam
     moments
 }
 
-/// Whether the others heard nothing of `member` from about then on: its machine slept, and its clock was right before and after.
+/// Whether peers lost contact with `member` at about `from`. If so, its host was suspended, and its clock was correct before and
+/// after the jump.
 fn was_missed(entries: &[Entry], member: &str, from: Timestamp) -> bool {
     entries
         .iter()
@@ -132,10 +134,10 @@ fn was_missed(entries: &[Entry], member: &str, from: Timestamp) -> bool {
         .any(|entry| entry.silence_of(member).is_some_and(|lasted| (entry.at - lasted).duration_since(from).abs() < MISSED))
 }
 
-/// By how much each clock is ahead of some other, as far as they are connected. A clock of which nothing is known is taken for right.
+/// Computes each clock's offset relative to a reference in its connected component. A clock with no samples is assumed correct.
 fn ahead(owners: &BTreeMap<usize, &str>, differences: &[(usize, usize, SignedDuration)]) -> OffsetsByClock {
     let mut ahead = OffsetsByClock::new();
-    // The clocks that most is known of come first.
+    // Use the clocks with the most known pairs as references.
     let known = |clock: usize| differences.iter().filter(|(first, second, _)| clock == *first || clock == *second).count();
     let mut clocks: Vec<usize> = owners.keys().copied().collect();
     clocks.sort_by_key(|&clock| std::cmp::Reverse(known(clock)));
@@ -159,13 +161,13 @@ fn ahead(owners: &BTreeMap<usize, &str>, differences: &[(usize, usize, SignedDur
     ahead
 }
 
-/// The same in relation to the clock that most members share.
+/// Makes the offsets relative to the clock that most members share.
 fn shared(ahead: &OffsetsByClock, owners: &BTreeMap<usize, &str>) -> OffsetsByClock {
     let sharing = |by: SignedDuration| {
         let near = ahead.iter().filter(|(_, other)| (**other - by).abs() <= LITTLE);
         near.map(|(clock, _)| owners[clock]).collect::<BTreeSet<_>>().len()
     };
-    // Of two that are as many the earlier clock counts: a clock is set once, and was right before.
+    // On a tie, prefer the earlier clock, which is assumed correct until it was stepped.
     let best = ahead
         .iter()
         .max_by_key(|(clock, by)| (sharing(**by), std::cmp::Reverse(**clock)))
@@ -179,7 +181,7 @@ mod tests {
     use super::super::journals::{Journals, parse};
     use super::*;
 
-    /// Journals of members, as they wrote them.
+    /// Parses and merges raw journals.
     fn told(journals: &[&str]) -> Journals {
         let mut entries = Vec::new();
         for (place, journal) in journals.iter().enumerate() {
@@ -202,7 +204,7 @@ mod tests {
         assert_eq!(order(&journals), ["m1 stood", "m2 voted", "m3 voted", "m1 won", "m2 follows"]);
         assert_eq!(
             journals.remarks,
-            ["The clock of m2 was 3600.0 s ahead of the others'. Its lines are shown with their times."]
+            ["The clock of m2 was 3600.0 s ahead of the other members. Its timestamps have been adjusted."]
         );
         assert_eq!(told(&[m1, m3]).remarks, [""; 0]);
     }
@@ -216,7 +218,7 @@ mod tests {
         let journals = told(&[m1, m2]);
         assert_eq!(order(&journals), ["server 1 leads", "server 1 its", "server 2 left", "server 1 stopped"]);
 
-        // It was cut off, and heard late of the election.
+        // Server 2 was partitioned and learned the election result late.
         let z2 = "2026-12-22T05:00:01Z server 2 looks for a leader in round 2: votes for 2, epoch 1 zxid 0x0\n\
                   2026-12-22T05:00:09Z server 2 3 is elected in round 2: 2 of 3 vote as I do, and all 3 have voted\n\
                   2026-12-22T05:00:09Z server 2 follows 3 in epoch 2 and serves\n";

@@ -1,15 +1,15 @@
-//! The members' journals, merged into one.
+//! Merges the members' journals into one timeline.
 
 use super::clocks;
 use super::entry::Entry;
 use jiff::Timestamp;
 use std::collections::BTreeSet;
 
-/// All entries of one cluster, by their time.
+/// All entries of one cluster, sorted by time.
 pub(super) struct Journals {
     entries: Vec<Entry>,
     members: BTreeSet<String>,
-    /// Remarks to show the user before the entries.
+    /// Clock skew warnings, printed before the report.
     pub(super) remarks: Vec<String>,
 }
 
@@ -17,7 +17,7 @@ impl Journals {
     pub(super) fn of(mut entries: Vec<Entry>) -> Journals {
         let remarks = clocks::align(&mut entries);
         entries.sort_by(|one, other| (one.at, &one.member).cmp(&(other.at, &other.member)));
-        // A member's folder and its URL say the same, and so does a copy.
+        // The same journal may have been loaded from a data directory, a URL and a copy.
         entries.dedup_by(|one, other| {
             (one.at, &one.member, &one.event, &one.text) == (other.at, &other.member, &other.event, &other.text)
         });
@@ -25,12 +25,12 @@ impl Journals {
         Journals { entries, members, remarks }
     }
 
-    /// Whose journals there are.
+    /// Names of the members whose journals were loaded.
     pub(super) fn members(&self) -> impl Iterator<Item = &str> {
         self.members.iter().map(String::as_str)
     }
 
-    /// Whether this member's journal is among them.
+    /// Whether this member's journal was loaded.
     pub(super) fn has(&self, member: &str) -> bool {
         self.members.contains(member)
     }
@@ -44,7 +44,7 @@ impl Journals {
     }
 }
 
-/// The entries of a journal. A line that a power failure tore is none.
+/// Parses a journal, skipping lines torn by a power failure.
 pub(super) fn parse(journal: &str) -> Vec<Entry> {
     let mut entries = Vec::new();
     for record in journal::parse(journal) {
@@ -52,7 +52,7 @@ pub(super) fn parse(journal: &str) -> Vec<Entry> {
             Entry::push(&mut entries, at, &record.source, record.event, record.text, record.is_first);
         }
     }
-    // Before it joins and after it is removed, a member has a number for a name.
+    // Before it joins and after its removal, a member logs its hex id instead of its name.
     let is_name = |entry: &&Entry| !entry.member.chars().all(|letter| letter.is_ascii_hexdigit());
     if let Some(name) = entries.iter().find(is_name).map(|entry| entry.member.clone()) {
         entries.iter_mut().for_each(|entry| entry.member.clone_from(&name));

@@ -14,7 +14,7 @@ pub(super) struct LeaderPeriod {
     pub(super) number: u64,
     pub(super) leader: String,
     pub(super) at: Timestamp,
-    /// Who says so.
+    /// The strongest evidence for this period.
     pub(super) by: LeadershipWitnessRole,
 }
 
@@ -25,15 +25,15 @@ pub(super) enum LeadershipWitnessRole {
     Voter,
     /// A member followed the leader.
     Follower,
-    /// It says so itself.
+    /// The leader recorded its own election.
     Leader,
 }
 
-/// All that the journals tell of, by their numbers.
+/// Returns all leader periods in the journals, ordered by term.
 pub(super) fn all(journals: &Journals) -> Vec<LeaderPeriod> {
     let mut reigns = BTreeMap::<u64, LeaderPeriod>::new();
     for reign in journals.all().filter_map(told) {
-        // A candidate that lost does not record that. So other members' entries count only if the leader's own journal is missing.
+        // A candidate does not record a lost election, so use other members' entries only if the leader's own journal is missing.
         if reign.by == LeadershipWitnessRole::Leader || !journals.has(&reign.leader) {
             let known = reigns.entry(reign.number).or_insert_with(|| reign.clone());
             if reign.by > known.by {
@@ -46,7 +46,7 @@ pub(super) fn all(journals: &Journals) -> Vec<LeaderPeriod> {
     reigns.into_values().filter(|reign| reign.by != LeadershipWitnessRole::Voter || !tell_whom_they_follow).collect()
 }
 
-/// How many members vote, as the last election tells.
+/// Number of voters in the most recent election.
 pub(super) fn voters(journals: &Journals) -> Option<usize> {
     let votes = |entry: &Entry| match entry.event {
         Event::Leading { voters, .. }

@@ -1,4 +1,5 @@
-//! `quorate why`: combines all members' journals to explain which member leads, since when, and why the previous leader no longer does.
+//! `quorate why`: merges the members' journals to report the current leader, when it was elected, and why the previous leader
+//! lost leadership.
 
 #![forbid(unsafe_code)]
 
@@ -25,14 +26,14 @@ use leader_period::{LeaderPeriod, LeadershipWitnessRole};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Where `quorate dev` keeps its members' folders.
+/// Default cluster directories of `quorate dev`.
 const DEV: [&str; 2] = ["quorate-dev", "quorate-dev-zookeeper"];
-/// So many lines of a story are shown.
+/// Maximum number of journal lines in a timeline.
 const LINES_MAX: usize = 40;
-/// What happened so soon after a change still belongs to it.
+/// Time after a leader change that its timeline still covers.
 const AFTER: SignedDuration = SignedDuration::from_millis(500);
 
-/// Tells it.
+/// Prints the report.
 pub fn run(options: &args::WhyArgs) -> ExitCode {
     match tell(options) {
         Ok(story) => {
@@ -65,14 +66,14 @@ fn tell(options: &args::WhyArgs) -> Result<String, String> {
     Ok(told)
 }
 
-/// What happened in one cluster.
+/// Builds the report for one cluster.
 fn story(journals: &Journals, all: bool) -> Result<String, String> {
     let reigns = leader_period::all(journals);
     let Some(last) = reigns.last() else {
         let members: Vec<&str> = journals.members().collect();
-        return Err(format!("nobody has been elected in what the journals of {} hold", members.join(", ")));
+        return Err(format!("no elected leader found in the journals of {}", members.join(", ")));
     };
-    // The last leader may be gone without a successor.
+    // The last leader may have failed without a successor.
     let end = LeadershipLossCause::of(journals, last, None);
     let mut stories: Vec<String> = journals.remarks.iter().map(|remark| format!("{remark}\n")).collect();
     if all || end.is_none() {
@@ -87,36 +88,36 @@ fn dev_folders() -> Result<Vec<PathBuf>, String> {
     let found: Vec<PathBuf> = DEV.into_iter().map(PathBuf::from).filter(|folder| folder.is_dir()).collect();
     if found.is_empty() {
         return Err(
-            "name the members' data folders, copies of their journals or their URLs; there is no folder of `quorate dev` here"
+            "no `quorate dev` directory found; specify the members' data directories, journal files or URLs"
                 .to_owned(),
         );
     }
     Ok(found)
 }
 
-/// Why a leader went, and who came.
+/// Explains the leader change that started `periods[index]`.
 fn told(journals: &Journals, reigns: &[LeaderPeriod], place: usize, is_short: bool) -> String {
     let reign = &reigns[place];
     let next = reigns.get(place + 1);
     let leads = leads(journals, reign, next);
     let also = clocks_set(journals, reign, next);
     let Some(before) = place.checked_sub(1).map(|place| &reigns[place]) else {
-        let new = "No earlier leader is in these journals: the cluster is new, or they do not reach back further.";
+        let new = "No earlier leader found: the cluster is new, or the journals do not go back far enough.";
         return format!("{leads}\n{new}\n{also}");
     };
-    // The cause comes first: an operator who checks the next morning finds the answer in the first line.
+    // Put the cause on the first line, where an operator looks first.
     let cause = LeadershipLossCause::of(journals, before, Some(reign));
     let mut story = cause.as_ref().map(why).unwrap_or_default();
-    let too = if before.leader == reign.leader { ", too" } else { "" };
-    story += &format!("{leads} Before, {} led{too}.\n", before.leader);
+    let too = if before.leader == reign.leader { " (re-elected)" } else { "" };
+    story += &format!("{leads} Previous leader: {}{too}.\n", before.leader);
     let Some(cause) = cause else { return story };
     match cause.from {
         Some(from) if reign.at > from => {
-            story += &format!("Writes waited for {}, until {} led.\n", span(reign.at.duration_since(from)), reign.leader);
+            story += &format!("Writes were unavailable for {}, until {} became leader.\n", span(reign.at.duration_since(from)), reign.leader);
         }
         Some(_) => {}
         None => {
-            story += &format!("Not known: how long writes waited. These journals do not say when {} stopped.\n", before.leader)
+            story += &format!("Unknown: how long writes were unavailable. The journals do not record when {} stopped.\n", before.leader)
         }
     }
     story += &(around(journals, before, &cause) + &also);
@@ -127,28 +128,28 @@ fn leads(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>)
     let unit = if reign.is_zookeeper { "epoch" } else { "term" };
     let (leader, era, since) = (&reign.leader, format!("{unit} {}", reign.number), shown(reign.at));
     let mut told = match next {
-        None => format!("{leader} has led since {since} ({era})."),
-        Some(_) => format!("{leader} led from {since} on ({era})."),
+        None => format!("{leader} has been leader since {since} ({era})."),
+        Some(_) => format!("{leader} became leader at {since} ({era})."),
     };
     if reign.by != LeadershipWitnessRole::Leader {
-        told += " Others say so; its own journal was not given.";
+        told += " This is inferred from other members; its journal was not provided.";
     }
-    // Any majority of the members holds one that voted for the latest leader.
+    // Every majority includes a member that voted for the latest leader.
     if let (None, Some(voters)) = (next, leader_period::voters(journals))
         && journals.members().count() <= (voters - 1) / 2
     {
         told += &format!(
-            " Whether another leads by now is not known: that takes the journals of {} of the {voters} members.",
+            " A newer leader may exist; ruling that out requires the journals of {} of the {voters} members.",
             voters.div_ceil(2)
         );
     }
     told
 }
 
-/// Why there is no leader.
+/// Explains why the cluster has no leader.
 fn nobody(journals: &Journals, last: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
     let from = cause.from.unwrap_or(last.at);
-    let until = format!("Nobody leads, as far as these journals go. {} led until {}.\n", last.leader, shown(from));
+    let until = format!("The journals end without a leader. {} was leader until {}.\n", last.leader, shown(from));
     why(cause) + &until + &around(journals, last, cause) + &lines(journals, from, Timestamp::MAX)
 }
 
@@ -156,23 +157,23 @@ fn why(cause: &LeadershipLossCause) -> String {
     format!("Why: {}.\n", cause.sentence.trim_end_matches('.'))
 }
 
-/// What else is to be known of a leader's end, and what is not.
+/// Formats the notes on a leadership loss: startup failures, advice and missing journals.
 fn around(journals: &Journals, gone: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
     let mut story = String::new();
     let mut own = journals.between(gone.at, Timestamp::MAX).rev().filter(|entry| entry.member == gone.leader);
     if let Some(Entry { at, event: Event::StartFailed { error }, .. }) = own.next() {
-        story += &format!("Also: {} does not start since {}: {error}.\n", gone.leader, shown(*at));
+        story += &format!("Also: {} has been failing to start since {}: {error}.\n", gone.leader, shown(*at));
     }
     if let Some(advice) = &cause.advice {
-        story += &format!("What helps: {advice}.\n");
+        story += &format!("What to do: {advice}.\n");
     }
     if !journals.has(&gone.leader) {
-        story += &format!("Not known: what {} itself saw. Its journal was not given.\n", gone.leader);
+        story += &format!("Unknown: events on {}, whose journal was not provided.\n", gone.leader);
     }
     story
 }
 
-/// Reports the members whose clock was set during this leader period. Operators look for a connection, but there is none.
+/// Reports clock jumps during this leader period. Operators may suspect them, but they cannot cause a leader change.
 fn clocks_set(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
     let until = next.map_or(Timestamp::MAX, |next| next.at);
     let told = journals.between(reign.at, until).filter_map(|entry| {
@@ -180,13 +181,14 @@ fn clocks_set(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPer
         let direction = if jump.is_positive() { "forward" } else { "back" };
         let (seconds, member, at) = (jump.abs().as_secs_f64(), &entry.member, shown(entry.at));
         Some(format!(
-            "Also: the clock jumped {direction} by {seconds:.3} s on {member} at {at}. Elections and leases do not go by it.\n"
+            "Also: the clock jumped {direction} by {seconds:.3} s on {member} at {at}. Elections and leases do not use the \
+             wall clock.\n"
         ))
     });
     told.collect()
 }
 
-/// What was written from then to then: its beginning and its end, if it is long.
+/// Formats the journal entries between `from` and `to`, omitting the middle if there are too many.
 fn lines(journals: &Journals, from: Timestamp, to: Timestamp) -> String {
     let mut entries: Vec<(&Entry, u32)> = Vec::new();
     for entry in journals.between(from, to) {
@@ -198,7 +200,7 @@ fn lines(journals: &Journals, from: Timestamp, to: Timestamp) -> String {
     }
     let mut day = String::new();
     let line = |(entry, times): &(&Entry, u32)| {
-        // A server's number and the next word would run into each other.
+        // Separate the server id from the text, which may also start with a number.
         let colon = if entry.is_zookeeper { ":" } else { "" };
         let today = entry.at.strftime("%Y-%m-%d").to_string();
         let begins = if today == day { String::new() } else { format!("  {today}, UTC\n") };
@@ -206,7 +208,7 @@ fn lines(journals: &Journals, from: Timestamp, to: Timestamp) -> String {
         let again = if *times > 1 { format!(" ({times} times)") } else { String::new() };
         format!("{begins}  {}  {}{colon} {}{again}\n", entry.at.strftime("%H:%M:%S%.3f"), entry.member, entry.text)
     };
-    let mut story = "What the members wrote:\n".to_owned();
+    let mut story = "What the members logged:\n".to_owned();
     let lines: Vec<String> = entries.iter().map(line).collect();
     if lines.len() <= LINES_MAX {
         return story + &lines.concat();
@@ -217,7 +219,7 @@ fn lines(journals: &Journals, from: Timestamp, to: Timestamp) -> String {
     story + &lines[lines.len() - half..].concat()
 }
 
-/// To the second: the lines of the journals say it exactly.
+/// Formats a timestamp to the second. The timeline shows milliseconds.
 fn shown(at: Timestamp) -> String {
     at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
@@ -229,7 +231,7 @@ fn span(lasted: SignedDuration) -> String {
     }
 }
 
-/// For what may have lasted a day.
+/// Formats a duration in seconds with one decimal, whatever its magnitude.
 fn exact(lasted: SignedDuration) -> String {
     format!("{}.{} s", lasted.as_secs(), lasted.subsec_millis() / 100)
 }

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What members call their journals, the older part first.
+/// Journal file names, with the rotated file first.
 const NAMES: [[&str; 2]; 3] =
     [["member/journal.old", "member/journal"], ["journal.old", "journal"], ["quorate.journal.old", "quorate.journal"]];
 
-/// A member's journal, from one place.
+/// A member's journal and the path or URL it was loaded from.
 struct LoadedJournal {
     place: String,
     entries: Vec<Entry>,
@@ -22,14 +22,14 @@ struct LoadedJournal {
 /// The cluster that a journal belongs to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum ClusterIdentity {
-    /// An etcd cluster has an id. A member of an earlier version does not say it.
+    /// The etcd cluster id, which earlier versions did not record.
     Etcd(Option<String>),
-    /// An ensemble has none.
+    /// ZooKeeper ensembles have no id.
     ZooKeeper,
 }
 
-/// Reads files, members' folders, and folders of these, and asks the members whose URLs are given. Returns what belongs together, with a name for it
-/// if there is more than one cluster.
+/// Loads journals from files, data directories, their parent directories and member URLs, and groups them by cluster. Each group
+/// has a title if there are several.
 pub(super) fn read(places: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
     let urls: Vec<&str> = places.iter().filter_map(|place| url(place)).collect();
     let mut sources: Vec<LoadedJournal> = Vec::new();
@@ -39,7 +39,7 @@ pub(super) fn read(places: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec
     for place in places.iter().filter(|place| url(place).is_none()) {
         let journals = if place.is_dir() { journals(place) } else { vec![vec![place.clone()]] };
         if journals.is_empty() {
-            return Err(format!("{} holds no journal, and neither do the folders in it", place.display()));
+            return Err(format!("no journal found in {} or its subdirectories", place.display()));
         }
         for files in journals {
             sources.push(read_files(&files)?);
@@ -76,7 +76,7 @@ fn read_files(files: &[PathBuf]) -> Result<LoadedJournal, String> {
         let bytes = text::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
         let read = String::from_utf8_lossy(&bytes);
         if !bytes.is_empty() && parse(&read).is_empty() {
-            return Err(format!("{} is no journal: its lines should begin with a time and a member", file.display()));
+            return Err(format!("invalid journal {}: expected lines that start with a timestamp and a member name", file.display()));
         }
         journal += &read;
     }
@@ -84,12 +84,12 @@ fn read_files(files: &[PathBuf]) -> Result<LoadedJournal, String> {
     Ok(LoadedJournal { place, entries: parse(&journal) })
 }
 
-/// The URL of a running member, if that is what was given.
+/// Returns the argument if it is an HTTP or HTTPS URL.
 fn url(place: &Path) -> Option<&str> {
     place.to_str().filter(|place| place.starts_with("http://") || place.starts_with("https://"))
 }
 
-/// The files of each journal in a folder, or in the folders there.
+/// Returns the files of each journal in `dir`, or else in its immediate subdirectories.
 fn journals(folder: &Path) -> Vec<Vec<PathBuf>> {
     let own = |folder: &Path| {
         let files = |names: [&str; 2]| names.map(|name| folder.join(name)).into_iter().filter(|file| file.is_file()).collect();
@@ -105,7 +105,7 @@ fn journals(folder: &Path) -> Vec<Vec<PathBuf>> {
     if !found.is_empty() {
         return found;
     }
-    // Copies have names that the user chose.
+    // Copied journals have user-chosen names.
     let is_copy =
         |file: &PathBuf| file.is_file() && file.file_name().is_some_and(|name| name.to_string_lossy().contains("journal"));
     within.into_iter().filter(is_copy).map(|file| vec![file]).collect()
@@ -119,7 +119,7 @@ fn cluster(entries: &[Entry]) -> ClusterIdentity {
     ClusterIdentity::Etcd(entries.iter().rev().find_map(id))
 }
 
-/// The id of the etcd cluster, if there is but one.
+/// Returns the etcd cluster id if the journals contain exactly one.
 fn only_cluster(sources: &[LoadedJournal]) -> Option<String> {
     let ids: BTreeSet<String> = sources
         .iter()
@@ -136,13 +136,13 @@ fn name(cluster: &ClusterIdentity, journals: &Journals) -> String {
     let members = journals.members().collect::<Vec<_>>().join(", ");
     match cluster {
         ClusterIdentity::Etcd(Some(id)) => format!("etcd cluster {id} ({members})"),
-        ClusterIdentity::Etcd(None) => format!("an etcd cluster ({members})"),
+        ClusterIdentity::Etcd(None) => format!("etcd cluster with unknown id ({members})"),
         ClusterIdentity::ZooKeeper => format!("ZooKeeper ensemble ({members})"),
     }
 }
 
-/// Servers of ZooKeeper have numbers for names, and each ensemble has a server 1. If two journals of one server share nothing and overlap, no story
-/// can be made of both.
+/// Server ids are not unique across ensembles. Two journals with the same id that overlap in time but share no entry come from
+/// different ensembles and cannot be merged.
 fn refuse_two_ensembles(sources: &[LoadedJournal]) -> Result<(), String> {
     for (place, one) in sources.iter().enumerate() {
         for other in &sources[place + 1..] {
@@ -153,7 +153,8 @@ fn refuse_two_ensembles(sources: &[LoadedJournal]) -> Result<(), String> {
                 || one.entries.iter().any(|entry| other.entries.iter().any(|it| (it.at, &it.event) == (entry.at, &entry.event)));
             if begin.member == first.member && overlap && !share() {
                 return Err(format!(
-                    "{} and {} are both journals of {}, and tell different things: they are of two ensembles. Give the journals of one",
+                    "{} and {} are conflicting journals of {} from different ensembles; specify the journals of one \
+                     ensemble only",
                     one.place, other.place, begin.member
                 ));
             }
@@ -162,7 +163,7 @@ fn refuse_two_ensembles(sources: &[LoadedJournal]) -> Result<(), String> {
     Ok(())
 }
 
-/// All entries, each clock with a number of its own.
+/// Concatenates all entries and makes their clock ids unique across journals.
 fn renumbered(sources: Vec<LoadedJournal>) -> Vec<Entry> {
     let (mut all, mut used) = (Vec::new(), 0);
     for source in sources {
@@ -181,10 +182,10 @@ mod tests {
 
     #[test]
     fn journals_of_different_clusters_are_told_apart() {
-        let root = tempfile::tempdir().expect("a temporary folder");
+        let root = tempfile::tempdir().expect("create temp dir");
         let put = |path: &str, text: &str| {
             let path = root.path().join(path);
-            fs::create_dir_all(path.parent().expect("a folder")).and_then(|()| fs::write(path, text)).expect("a file");
+            fs::create_dir_all(path.parent().expect("parent directory")).and_then(|()| fs::write(path, text)).expect("write journal");
         };
         let at = "2026-12-22T04:58:00Z";
         put("a/m1/journal", &format!("{at} m1 began in cluster aa, with an election timeout of 1000 ms\n"));
@@ -193,11 +194,11 @@ mod tests {
         put("c/z1/quorate.journal", &format!("{at} server 1 leads epoch 1: 2 of 3 have its history up to 0x0\n"));
         put("d/z1/quorate.journal", &format!("{at} server 1 left 2: its quorum link is gone\n"));
         let read = |names: &[&str]| read(&names.iter().map(|name| root.path().join(name)).collect::<Vec<_>>(), &tls());
-        let names = |names: &[&str]| read(names).expect("journals").into_iter().map(|(name, _)| name).collect::<Vec<_>>();
+        let names = |names: &[&str]| read(names).expect("read journals").into_iter().map(|(name, _)| name).collect::<Vec<_>>();
         assert_eq!(names(&["a"]), [None]);
         let expected = ["etcd cluster aa (m1, m2)", "etcd cluster bb (m1)", "ZooKeeper ensemble (server 1)"];
         assert_eq!(names(&["a", "b", "c"]), expected.map(|name| Some(name.to_owned())));
-        let Err(refused) = read(&["c", "d"]) else { panic!("two ensembles") };
-        assert!(refused.contains("of two ensembles. Give the journals of one"), "{refused}");
+        let Err(refused) = read(&["c", "d"]) else { panic!("journals of two ensembles should be rejected") };
+        assert!(refused.contains("from different ensembles; specify the journals of one ensemble only"), "{refused}");
     }
 }

@@ -1,4 +1,4 @@
-//! Fetches the journals of running members, or at least their latest decisions.
+//! Fetches the journals of running members, falling back to the recent decisions in their status.
 
 use super::entry::Entry;
 use super::journals::parse;
@@ -8,14 +8,13 @@ use journal::{Event, Source};
 use runtime::status_client::{MemberReport, StatusClient};
 use std::time::Duration;
 
-/// How long a member may take to answer.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Asks the members at these URLs, and returns what each says.
+/// Returns the entries fetched from each URL.
 pub(super) fn ask(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
     let asker = StatusClient::new(http_connector(tls)?);
     let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start: {error}"))?;
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start the async runtime: {error}"))?;
     let (mut told, mut reports) = (Vec::new(), Vec::new());
     for &url in urls {
         let base = url.trim_end_matches('/');
@@ -26,7 +25,8 @@ pub(super) fn ask(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(Stri
         }
         let report = runtime.block_on(asker.ask(base, PATIENCE)).ok_or_else(|| {
             format!(
-                "{url} does not say how it is; give what etcd's clients use, or the AdminServer's port of ZooKeeper. Of a member that is down, give the data folder"
+                "cannot get the status of {url}; use an etcd client URL or a ZooKeeper AdminServer URL, or the data \
+                 directory if the member is down"
             )
         })?;
         reports.push((url.to_owned(), report));
@@ -36,7 +36,7 @@ pub(super) fn ask(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(Stri
 }
 
 pub(super) fn entries(report: &MemberReport, all: &[(String, MemberReport)]) -> Vec<Entry> {
-    // ZooKeeper's servers have numbers for names, and use them.
+    // ZooKeeper servers have ids but no names.
     let source = if report.name.is_empty() { Source::Server(report.id.clone()) } else { Source::Member(report.name.clone()) };
     let named = |text: &str| {
         let named = all.iter().map(|(_, other)| other).filter(|other| !other.name.is_empty());

@@ -13,10 +13,10 @@ const FORMATS: [&str; 2] = ["legacy", "typed"];
 
 pub(super) fn tls() -> TlsArgs {
     let command = TlsArgs::augment_args(clap::Command::new("why").disable_help_flag(true));
-    TlsArgs::from_arg_matches(&command.get_matches_from(["why"])).expect("defaults")
+    TlsArgs::from_arg_matches(&command.get_matches_from(["why"])).expect("default TLS arguments")
 }
 
-/// Leaves no word, name or number readable.
+/// Garbles `text` so that no word, name or number can be parsed from it.
 pub(super) fn scramble(text: &str) -> String {
     text.bytes().map(|byte| char::from(b'A' + byte % 26)).collect()
 }
@@ -25,7 +25,7 @@ fn recorded(format: &str, product: &str, file: &str) -> String {
     fs::read_to_string(Path::new("testdata").join(format).join(product).join(file)).unwrap()
 }
 
-/// The output of `quorate why --all` after `edit` has rewritten each line, given with its index.
+/// Returns the output of `quorate why --all` after applying `edit(index, line)` to each journal line.
 fn analyze(format: &str, product: &str, edit: impl Fn(usize, &str) -> String) -> String {
     let directory = tempfile::tempdir().unwrap();
     for file in ["m1.journal", "m2.journal", "m3.journal"] {
@@ -40,7 +40,7 @@ fn unchanged(_: usize, line: &str) -> String {
     line.to_owned()
 }
 
-/// Rewrites a line in the typed format, with a scrambled sentence.
+/// Rewrites a line in the typed format, with scrambled display text.
 fn scrambled(_: usize, line: &str) -> String {
     let Some(record) = journal::parse(line).pop() else { return String::new() };
     format!("{} {}", record.time, journal::encode(&record.source, &record.event, &scramble(&record.text)))
@@ -50,7 +50,7 @@ fn scrambled(_: usize, line: &str) -> String {
 fn recorded_incidents_are_diagnosed() {
     for (format, product) in FORMATS.into_iter().flat_map(|format| PRODUCTS.map(|product| (format, product))) {
         let analysis = analyze(format, product, unchanged);
-        let positions = ["process died", "was told to stop", "was cut off", "stood still"].map(|cause| analysis.find(cause));
+        let positions = ["process died", "was shut down", "was partitioned", "was paused"].map(|cause| analysis.find(cause));
         assert!(positions[0].is_some() && positions.is_sorted(), "{format} {product}: {analysis}");
     }
 }

@@ -1,4 +1,4 @@
-//! The end of a leader period, and the journal entries about it.
+//! Collects the journal entries about the end of a leader period.
 
 use super::super::entry::{Entry, QuorumLoss};
 use super::super::journals::Journals;
@@ -8,21 +8,20 @@ use jiff::{SignedDuration, Timestamp};
 use journal::Event;
 use std::collections::BTreeSet;
 
-/// Attempts to replace a leader that follow each other so closely belong together.
+/// Maximum gap between symptoms of the same incident, such as repeated election attempts.
 const PAUSE: SignedDuration = SignedDuration::from_secs(15);
-/// Members notice the same thing one after the other.
+/// Tolerance for members observing the same event at slightly different times.
 pub(super) const SOON: SignedDuration = SignedDuration::from_millis(300);
 
-/// The end of a leader period.
 pub(super) struct LeadershipEndEvidence<'a> {
     pub(super) journals: &'a Journals,
     pub(super) ended: &'a LeaderPeriod,
     pub(super) next: Option<&'a LeaderPeriod>,
-    /// The first sign of it …
+    /// Time of the first symptom.
     pub(super) begun: Timestamp,
-    /// … and when the cluster had a leader again.
+    /// Time of the next leader's election, or `Timestamp::MAX`.
     pub(super) until: Timestamp,
-    /// The leader's entries from then on, and the other members' entries until there was a leader again.
+    /// The leader's entries from the onset. `peer_entries` has those of the other members, up to the next election.
     pub(super) own: Vec<&'a Entry>,
     pub(super) others: Vec<&'a Entry>,
 }
@@ -38,7 +37,7 @@ impl<'a> LeadershipEndEvidence<'a> {
         let earliest =
             |later: Timestamp, earlier: Timestamp| if later.duration_since(earlier) <= PAUSE { earlier } else { later };
         let signs = entries().filter(|entry| is_sign(entry, ended)).map(|entry| entry.at).reduce(earliest);
-        // Members that begin anew may be the first that is known of it, and the next leader's election the last.
+        // Without symptoms, fall back to member restarts, and then to the next election.
         let begun = signs.or_else(|| entries().filter(|entry| entry.is_first).map(|entry| entry.at).reduce(earliest));
         let begun = begun.or(next.map(|next| next.at))?;
         let (own, others) = journals
@@ -48,7 +47,7 @@ impl<'a> LeadershipEndEvidence<'a> {
         Some(LeadershipEndEvidence { journals, ended, next, begun, until, own, others })
     }
 
-    /// Whether the leader is gone though nobody followed it. One member that lost sight of it for a moment proves nothing.
+    /// Whether leadership was certainly lost, even without a successor. One member briefly losing contact is not enough.
     pub(super) fn is_sure(&self) -> bool {
         let name = self.name();
         let rejoins =
@@ -60,7 +59,6 @@ impl<'a> LeadershipEndEvidence<'a> {
             || since.iter().filter_map(|entry| entry.silence_of(name)).count() > 2
     }
 
-    /// The leader's name.
     pub(super) fn name(&self) -> &'a str {
         &self.ended.leader
     }
@@ -89,18 +87,18 @@ impl<'a> LeadershipEndEvidence<'a> {
         self.others.iter().find_map(|entry| Some(entry.at - entry.silence_of(self.name())?))
     }
 
-    /// When the leader's process began anew, if it did.
+    /// Time of the leader's restart, if any.
     pub(super) fn back(&self) -> Option<Timestamp> {
         self.own.iter().find(|entry| entry.is_first).map(|entry| entry.at)
     }
 
-    /// Whether that process wrote anything more.
+    /// Whether the leader's process wrote another entry after the onset.
     pub(super) fn lived(&self) -> bool {
         let more = self.own.iter().find(|entry| entry.at > self.begun);
         more.is_some_and(|entry| entry.continues_process())
     }
 
-    /// Members that restarted before there was a new leader. One that followed the old leader after its restart was back earlier, and is left out.
+    /// Peers that restarted before the next election, excluding those that had already rejoined the old leader.
     pub(super) fn others_back(&self) -> Vec<&'a str> {
         let followed = |first: &Entry| {
             let then = self.others.iter().filter(|entry| entry.member == first.member && entry.at >= first.at);
@@ -110,7 +108,7 @@ impl<'a> LeadershipEndEvidence<'a> {
         back.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Members that went on while the leader lost its place.
+    /// Peers that kept running through the leadership loss.
     pub(super) fn others_there(&self) -> BTreeSet<&'a str> {
         let mut seen = BTreeSet::new();
         let first = self.others.iter().filter(|entry| entry.at >= self.begun && seen.insert(entry.member.as_str()));

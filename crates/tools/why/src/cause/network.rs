@@ -1,14 +1,14 @@
-//! Leader changes that the network caused, or that look like it from outside.
+//! Diagnoses leader changes caused by the network, or indistinguishable from a network failure.
 //!
-//! A leader gives up when it has heard no majority for an election timeout, and the others stand a little later. So the two sides show which way was
-//! closed:
+//! A leader steps down after an election timeout without contact to a quorum, and its peers campaign shortly afterwards.
+//! Comparing the journals of both sides shows which direction failed:
 //!
 //! ```text
-//!                          the leader writes                  the others write
-//!   nothing came through   "heard from 1 of 3", and …         … "no heartbeat" since the same moment
-//!   it was not heard       the same, and whom they elect      the same: nobody answers what he does not hear
-//!   it heard nothing       "heard from 1 of 3", and …         … "no heartbeat" since then, or that its link is gone
-//!   the others were gone   "heard from 1 of 3"                nothing, or that they begin anew
+//!   failure            leader's journal                        peers' journals
+//!   full partition     quorum lost                             leader silent since the same time
+//!   outbound blocked   quorum lost, then sees the election     leader silent since the same time
+//!   inbound blocked    quorum lost                             leader silent since it stepped down, or disconnected
+//!   peers down         quorum lost                             nothing, or restarts
 //! ```
 
 use super::super::{exact, shown};
@@ -18,21 +18,22 @@ use jiff::SignedDuration;
 use journal::{Event, ProbeResult, Reason};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A link that is lost so often …
+/// Minimum number of link losses that counts as flapping.
 const OFTEN: usize = 3;
-/// … within this time comes and goes.
+/// Time before and after the onset in which link losses are counted.
 const FLAPPING: SignedDuration = SignedDuration::from_secs(60);
-/// Looking for a silent leader takes so long at most.
+/// Maximum duration of a probe of an unresponsive leader.
 const LOOK: SignedDuration = SignedDuration::from_secs(20);
-/// A member that failed to answer within this time counts as still absent.
+/// A peer that failed a probe within this time is considered still unresponsive.
 const JUST_NOW: SignedDuration = SignedDuration::from_secs(5);
-/// A slow network is reported only once. The report may come this long before the leader is lost …
+/// Time before the onset to search for high-latency warnings, which are logged only once.
 const BORNE: SignedDuration = SignedDuration::from_secs(60);
-/// … or this long after.
+/// Time after the onset to search for high-latency warnings.
 const MEASURED: SignedDuration = SignedDuration::from_secs(15);
 
 impl LeadershipEndEvidence<'_> {
-    /// Words take longer than elections bear: between several members, for one that is busy is no slow network. Nor is a link that is cut.
+    /// Detects round-trip times too high for the election timeout. Requires several slow links, to rule out one busy member, and
+    /// no partition.
     pub(super) fn too_far_apart(&self) -> Option<LeadershipLossCause> {
         let around = || self.journals.between(self.begun - BORNE, self.begun + MEASURED);
         if around().any(|entry| entry.probe_of(self.name()) == Some(ProbeResult::Unreachable)) {
@@ -45,13 +46,13 @@ impl LeadershipEndEvidence<'_> {
         let far: BTreeMap<_, _> = far.collect();
         let (took, timeout) = far.values().next().filter(|_| far.len() > 1)?;
         let sentence = format!(
-            "the election timeout of {timeout} ms is too short for this network: a word to another member and back took {took} ms"
+            "the election timeout of {timeout} ms is too short for this network: the round-trip time to a peer was {took} ms"
         );
-        let advice = "give all members the same --election-timeout, ten times as long as a word and its answer take, and see why the network is slow";
+        let advice = "set --election-timeout to ten times the round-trip time on all members, and investigate the network latency";
         Some(self.cause(sentence, Some(advice.to_owned())))
     }
 
-    /// The leader lost sight of the others again and again.
+    /// Detects a leader that repeatedly lost and regained contact with its peers.
     pub(super) fn came_and_went(&self) -> Option<LeadershipLossCause> {
         let name = self.name();
         let mut times = Vec::new();
@@ -77,22 +78,22 @@ impl LeadershipEndEvidence<'_> {
             let leader = &self.ended.leader;
             let within = exact(last.duration_since(*first));
             let sentence =
-                format!("the network link of {leader} came and went: it was lost {} times within {within}", times.len());
+                format!("the network link of {leader} was flapping: it went down {} times within {within}", times.len());
             self.cause(
                 sentence,
-                Some(format!("see what happened to the network of {leader}: a loose cable, a port that resets, a full queue")),
+                Some(format!("check the network of {leader} for a loose cable, a resetting port or a full queue")),
             )
         })
     }
 
     pub(super) fn was_silent(&self) -> Option<LeadershipLossCause> {
         let leader = &self.ended.leader;
-        let see = |what: &str| Some(format!("see what happened to the network of {leader}: {what}"));
+        let see = |what: &str| Some(format!("check the network of {leader}: {what}"));
         let silent = self.silent_since();
         if let Some(loss) = self.quorum_loss() {
             let heard = &format!("{} of {}", loss.reachable, loss.voters);
             let heard_until = loss.at - loss.elapsed;
-            // They heard it until it gave up: they say so, or none of them missed it.
+            // Outbound traffic worked until the step-down if the peers' journals show that, or if no peer timed out.
             let was_heard = match silent {
                 Some(silent) => silent.duration_since(heard_until) * 2 > loss.elapsed,
                 None => self.disconnected_at().is_some() || loss.voters == self.journals.members().count(),
@@ -108,19 +109,21 @@ impl LeadershipEndEvidence<'_> {
             }
             let sentence = if was_heard {
                 format!(
-                    "the network of {leader} failed in one direction: what the others sent did not reach it, so it gave up, and they heard it until then"
+                    "the network of {leader} failed in one direction: its inbound messages were lost, so it stepped down, \
+                     although its peers could still receive from it"
                 )
             } else if self.hears_of_the_election() {
                 return Some(self.was_mute());
             } else {
                 format!(
-                    "{leader} was cut off: it heard from {heard} members, itself included, while the others were there and heard nothing of it"
+                    "{leader} was partitioned: it reached only {heard} members, including itself, while its peers were \
+                     running but received nothing from it"
                 )
             };
-            // No write can succeed that the others' answers do not reach.
+            // Writes stopped committing when acknowledgments stopped arriving.
             return Some(LeadershipLossCause {
                 from: Some(heard_until),
-                ..self.cause(sentence, see("a cable, a switch, a firewall's rule"))
+                ..self.cause(sentence, see("cables, switches and firewall rules"))
             });
         }
         silent?;
@@ -128,24 +131,24 @@ impl LeadershipEndEvidence<'_> {
             return Some(self.was_mute());
         }
         let then =
-            self.back().map_or_else(String::new, |back| format!(". Its process ended later, and was back at {}", shown(back)));
-        // A look takes longer than an election.
+            self.back().map_or_else(String::new, |back| format!(". Its process exited later and restarted at {}", shown(back)));
+        // A probe may finish after the election.
         let mut entries = self.journals.between(self.begun, self.until.saturating_add(LOOK).unwrap_or(self.until));
         let found = entries.find_map(|entry| entry.probe_of(leader));
         let (what, advice) = if found == Some(ProbeResult::Connected) {
-            let what = "stood still, as far as the others could see: its machine took connections, and it said nothing";
+            let what = "appears to have been paused: its host accepted connections, but the process did not respond";
             (
                 format!("{leader} {what}"),
-                "look for a paused process, virtual machine or container, swapping, or a disk that hangs",
+                "check for a paused process, VM or container, swapping, or a stalled disk",
             )
         } else if found == Some(ProbeResult::Unreachable) {
             (
-                format!("the machine of {leader} could not be reached: it or its network was gone"),
-                "look at that machine and its network",
+                format!("the host of {leader} was unreachable: the host or its network was down"),
+                "check that host and its network",
             )
         } else {
-            let what = "it was paused, or its machine or the network was gone";
-            (format!("the others heard nothing of {leader}: {what}"), "look at its machine and its network at that time")
+            let what = "it was paused, or its host or the network was down";
+            (format!("{leader} stopped responding to its peers: {what}"), "check the state of its host and network at that time")
         };
         Some(self.cause(format!("{what}{then}"), Some(advice.to_owned())))
     }
@@ -153,22 +156,24 @@ impl LeadershipEndEvidence<'_> {
     fn was_mute(&self) -> LeadershipLossCause {
         let leader = &self.ended.leader;
         let sentence = format!(
-            "the network of {leader} failed in one direction: what it sent did not reach the others, though it was running and heard them"
+            "the network of {leader} failed in one direction: its outbound messages were lost, although it was running and \
+             still receiving"
         );
         let advice = format!(
-            "see what happened to the network of {leader}: a firewall's rule, a full queue, a route that works in one direction only"
+            "check the network of {leader} for a firewall rule, a full queue or a route that works in only one direction"
         );
         self.cause(sentence, Some(advice))
     }
 
-    /// Whether the leader that had given up was asked for its vote, say, while the others looked for another.
+    /// Whether the former leader received any message, such as a vote request, during the election.
     fn hears_of_the_election(&self) -> bool {
         let is_contact = |event: &Event| event.is_reaction() || matches!(event, Event::PeerReachable { .. });
         let until = self.until.saturating_add(SOON).unwrap_or(self.until);
         self.own.iter().any(|entry| entry.at <= until && is_contact(&entry.event))
     }
 
-    /// The other members' journals are absent. If the old leader returns to find a new leader that it did not vote for, it was the one cut off.
+    /// Used when the peers' journals are missing. If a new leader was elected without the old leader's vote, the old leader was
+    /// the partitioned side.
     fn elected_without_it(&self, heard: &str) -> Option<LeadershipLossCause> {
         let (next, leader) = (self.next?, &self.ended.leader);
         let took_part = |event: &Event| match event {
@@ -184,13 +189,14 @@ impl LeadershipEndEvidence<'_> {
     fn cut_in_some_way(&self, heard: &str, next: &str) -> LeadershipLossCause {
         let leader = &self.ended.leader;
         let sentence = format!(
-            "{leader} was cut off, in one direction or in both: it heard from {heard} members, itself included, while the others elected {next}"
+            "{leader} was partitioned in one direction or both: it reached only {heard} members, including itself, while \
+             its peers elected {next}"
         );
-        let advice = format!("see what happened to the network of {leader}: a cable, a switch, a firewall's rule");
+        let advice = format!("check the network of {leader}: cables, switches and firewall rules");
         self.cause(sentence, Some(advice))
     }
 
-    /// Other members that had just been found not to answer, and that wrote nothing since.
+    /// Peers that recently failed a probe and have logged nothing since.
     fn unanswering(&self) -> BTreeSet<&str> {
         let just_now = || self.journals.between(self.begun - JUST_NOW, self.begun);
         let wrote_since = |member: &str, at| just_now().any(|entry| entry.at > at && entry.member == member);
@@ -207,30 +213,31 @@ impl LeadershipEndEvidence<'_> {
         let loss = self.quorum_loss()?;
         let heard = format!("{} of {}", loss.reachable, loss.voters);
         let from = loss.at - loss.elapsed;
-        // It sees them go before it gives up.
+        // The leader detects peer failures before it steps down.
         let own = self.journals.between(from - SOON * 5, self.until).filter(|entry| entry.member == *leader);
         let ended = own.filter_map(|entry| if let Event::PeerDown { peer } = &entry.event { Some(peer.as_str()) } else { None });
         let ended: BTreeSet<&str> = ended.chain(self.others_back()).collect();
-        // A member that runs without a leader writes that to its journal.
+        // A running member logs the absence of a leader.
         let wrote: BTreeSet<&str> = self.journals.between(loss.at, self.until).map(|entry| entry.member.as_str()).collect();
         let silent = self.unanswering();
         if ended.is_empty() && silent.is_empty() && self.journals.members().all(|member| wrote.contains(member)) {
             let sentence = format!(
-                "{leader} heard from {heard} members, itself included, and gave up: the others were gone, or the network between them failed"
+                "{leader} stepped down because it reached only {heard} members, including itself: its peers were down, or \
+                 the network failed"
             );
-            let advice = "give the journals of all members: they say which";
+            let advice = "provide the journals of all members to distinguish these cases";
             return Some(LeadershipLossCause { from: Some(from), ..self.cause(sentence, Some(advice.to_owned())) });
         }
         let who = match &ended.iter().copied().collect::<Vec<_>>()[..] {
             [] if silent.is_empty() => String::new(),
-            [] => format!(". No answer came from {}", silent.into_iter().collect::<Vec<_>>().join(" and ")),
-            [one] => format!(". The process of {one} had ended"),
-            more => format!(". The processes of {} had ended", more.join(" and ")),
+            [] => format!(". No response from {}", silent.into_iter().collect::<Vec<_>>().join(" and ")),
+            [one] => format!(". The process of {one} had exited"),
+            more => format!(". The processes of {} had exited", more.join(" and ")),
         };
         let sentence = format!(
-            "the majority was lost: {leader} heard from {heard} members, itself included, and nobody can lead without a majority{who}"
+            "quorum was lost: {leader} reached only {heard} members, including itself, and a leader requires a majority{who}"
         );
-        let advice = "see in the others' journals and logs why they were away";
+        let advice = "check the journals and logs of the other members to see why they were unavailable";
         Some(LeadershipLossCause { from: Some(from), ..self.cause(sentence, Some(advice.to_owned())) })
     }
 }

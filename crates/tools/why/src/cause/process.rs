@@ -31,7 +31,7 @@ impl LeadershipEndEvidence<'_> {
         let others = self.others_back();
         let all = self.journals.members().count();
         (self.next.is_some() && all > 1 && leader_back.is_some() && others.len() == all - 1).then(|| {
-            let sentence = "all members had stopped, and were started again".to_owned();
+            let sentence = "all members stopped and were restarted".to_owned();
             LeadershipLossCause { from: None, ..self.cause(sentence, None) }
         })
     }
@@ -43,28 +43,28 @@ impl LeadershipEndEvidence<'_> {
             _ => None,
         })?;
         let sentence = format!(
-            "{}'s disk hung: a write to its log had not ended after {lasted}, so it gave up leadership",
+            "{}'s disk stalled: a log write was still pending after {lasted}, so it gave up leadership",
             self.ended.leader
         );
-        let advice = "see what kept the disk busy: a backup, a neighbour, a failing device. A disk for the log alone helps";
+        let advice = "check for a backup, a noisy neighbor or a failing device, and consider a dedicated disk for the log";
         Some(self.cause(sentence, Some(advice.to_owned())))
     }
 
     pub(super) fn stood_still(&self) -> Option<LeadershipLossCause> {
         let this_process = || self.own.iter().take_while(|entry| !entry.is_first);
         let leader = &self.ended.leader;
-        let advice = "look for a paused virtual machine or container, swapping, or a machine that is too busy at that time";
+        let advice = "check for a paused VM or container, swapping, or an overloaded host at that time";
         let slept = this_process().find_map(|entry| Some((*entry, entry.clock_jump().filter(SignedDuration::is_positive)?)));
         if let Some((entry, jump)) = slept
             && let Some(silent) = self.silent_since()
             && (entry.at - jump).duration_since(silent).abs() < SOON * 10
         {
-            // Its own clock stood, too, so it noticed nothing else.
+            // The monotonic clock stopped as well, so the wall clock jump is the only evidence.
             let sentence =
-                format!("{leader} stood still for {:.3} s: its whole machine was paused, or slept", jump.as_secs_f64());
+                format!("{leader} was paused for {:.3} s: its entire host was frozen or suspended", jump.as_secs_f64());
             return Some(self.cause(sentence, Some(advice.to_owned())));
         }
-        // A busy machine stalls now and then. What nobody could have noticed was not the end, and what came later is another story.
+        // Busy hosts stall occasionally. Ignore pauses too short for peers to notice, and those that began after the onset.
         let missed = || Some(self.quorum_loss()?.elapsed);
         let silence = self.others.iter().find_map(|entry| entry.silence_of(leader)).or_else(missed).unwrap_or(SOON);
         let own = self.journals.between(self.ended.at, Timestamp::MAX).filter(|entry| entry.member == *leader);
@@ -78,14 +78,14 @@ impl LeadershipEndEvidence<'_> {
         });
         let lasted = stall.map(|(_, lasted)| span(lasted)).or_else(|| self.gave_up_late())?;
         let sentence =
-            format!("{leader} stood still for {lasted}: its process or the whole machine was paused, or got no processor time");
+            format!("{leader} was paused for {lasted}: its process or host was suspended or starved of CPU");
         Some(self.cause(sentence, Some(advice.to_owned())))
     }
 
-    /// A leader gives up when it has heard nothing for an election timeout, or soon after. One that took much longer did not run meanwhile. It
-    /// says so itself unless it had no time to recover from the pause before.
+    /// Infers a pause from a step-down that came much later than one election timeout after the last quorum contact. A member
+    /// logs its pauses, unless it has not yet recovered from the previous one.
     fn gave_up_late(&self) -> Option<String> {
-        // By then another member may be the leader.
+        // The step-down may be logged after the next leader's election.
         let mut this_process = self.own.iter().take_while(|entry| !entry.is_first);
         let loss = this_process.find_map(|entry| entry.quorum_loss());
         let lasted = loss.filter(|loss| loss.at - loss.elapsed <= self.begun + SOON)?.elapsed;
@@ -100,12 +100,12 @@ impl LeadershipEndEvidence<'_> {
     /// The leader's process was shut down gracefully.
     pub(super) fn was_stopped(&self) -> Option<LeadershipLossCause> {
         let stopped = self.own_until_successor().find(|entry| entry.event == Event::StopRequested)?;
-        // If the member had been in trouble long before it was stopped, the stop is not the cause.
+        // The shutdown is not the cause if symptoms began well before it.
         (stopped.at <= self.begun + SOON).then(|| {
             let leader = &self.ended.leader;
             let sentence = match self.own_until_successor().find(|entry| entry.starts_transfer()) {
-                Some(_) => format!("{leader} was told to stop, and handed leadership over first"),
-                None => format!("{leader} was told to stop, and nobody was there to take over"),
+                Some(_) => format!("{leader} was shut down and transferred leadership first"),
+                None => format!("{leader} was shut down with no member available to take over"),
             };
             self.cause(sentence, None)
         })
@@ -118,11 +118,11 @@ impl LeadershipEndEvidence<'_> {
         })?;
         let leader = &self.ended.leader;
         let advice = if why.contains(ENOSPC_MESSAGE) {
-            format!("make room on the disk of {leader}, and start it again")
+            format!("free disk space on {leader} and restart it")
         } else {
-            format!("see the last lines of {leader}'s log")
+            format!("check the end of {leader}'s log")
         };
-        Some(self.cause(format!("{leader} could not go on, and ended: {why}"), Some(advice)))
+        Some(self.cause(format!("{leader} exited with a fatal error: {why}"), Some(advice)))
     }
 
     pub(super) fn handed_over(&self) -> Option<LeadershipLossCause> {
@@ -142,8 +142,8 @@ impl LeadershipEndEvidence<'_> {
         });
         if let Some(seconds) = hung_seconds {
             let machine = if self.ended.is_zookeeper { "tree" } else { "state machine" };
-            let sentence = format!("{leader} handed leadership over: its {machine} has not answered for {seconds} s");
-            let advice = format!("see {leader}'s log, and restart it if it has not recovered");
+            let sentence = format!("{leader} transferred leadership: its {machine} was unresponsive for {seconds} s");
+            let advice = format!("check {leader}'s log, and restart it if it has not recovered");
             return Some(self.cause(sentence, Some(advice)));
         }
         let target = self.own_until_successor().find_map(|entry| match &entry.event {
@@ -151,11 +151,11 @@ impl LeadershipEndEvidence<'_> {
             _ => None,
         });
         let sentence = match target {
-            Some(to) => format!("somebody moved leadership from {leader} to {to}, as with `etcdctl move-leader`"),
+            Some(to) => format!("leadership was transferred from {leader} to {to} on request, such as by `etcdctl move-leader`"),
             None if self.journals.has(leader) => {
-                format!("{leader} handed leadership over: it was stopped, or somebody asked for it")
+                format!("{leader} transferred leadership: it was shut down, or a transfer was requested")
             }
-            None => format!("{leader} handed leadership over: it was stopped, somebody asked for it, or its disk was too slow"),
+            None => format!("{leader} transferred leadership: it was shut down, a transfer was requested, or its disk was too slow"),
         };
         Some(self.cause(sentence, None))
     }
@@ -172,13 +172,13 @@ impl LeadershipEndEvidence<'_> {
         let too = if others.is_empty() {
             String::new()
         } else {
-            format!(". There was no majority until {} was back, too", others.join(", "))
+            format!(". There was no quorum until {} restarted", others.join(", "))
         };
         Some(LeadershipLossCause { from: Some(disconnected_at), ..self.without_a_word(&too) })
     }
 
-    /// A ZooKeeper server that is stopped, or that gives up, does not say so to the others. They see that its links end, and whether its process
-    /// is there for the next election.
+    /// A ZooKeeper leader does not announce a shutdown or step-down. Peers see only that its connections close, and whether its
+    /// process is up for the next election.
     fn closed_its_links(&self) -> LeadershipLossCause {
         let leader = &self.ended.leader;
         let is_gone = self.others.iter().any(|entry| match &entry.event {
@@ -188,14 +188,14 @@ impl LeadershipEndEvidence<'_> {
             _ => false,
         });
         let what = if is_gone {
-            "process ended: it was killed, it crashed, or it was stopped"
+            "process exited: it was killed, crashed or was shut down"
         } else {
-            "links ended: its process ended, or it gave up because of its disk or its network"
+            "connections closed: its process exited, or it stepped down because of a disk or network problem"
         };
-        self.cause(format!("{leader}'s {what}"), Some(format!("see the log of {leader}")))
+        self.cause(format!("{leader}'s {what}"), Some(format!("check the log of {leader}")))
     }
 
-    /// Only the leader's own journal is there, and all that it shows is that its process began anew.
+    /// Fallback for when the only evidence is a restart in the leader's own journal.
     pub(super) fn began_anew(&self) -> Option<LeadershipLossCause> {
         self.back()?;
         Some(LeadershipLossCause { from: None, ..self.without_a_word("") })
@@ -203,10 +203,11 @@ impl LeadershipEndEvidence<'_> {
 
     fn without_a_word(&self, too: &str) -> LeadershipLossCause {
         let leader = &self.ended.leader;
-        let back = self.back().map_or_else(String::new, |back| format!("; it was back at {}", shown(back)));
+        let back = self.back().map_or_else(String::new, |back| format!("; it restarted at {}", shown(back)));
         let advice = format!(
-            "look for the reason in the log of {leader} and in the kernel's: a crash, no memory left, kill -9. A leader that is stopped with SIGTERM hands over first"
+            "check the log of {leader} and the kernel log for a crash, an OOM kill or kill -9. A leader stopped with \
+             SIGTERM transfers leadership first"
         );
-        self.cause(format!("{leader}'s process died: it was killed, or it crashed{back}{too}"), Some(advice))
+        self.cause(format!("{leader}'s process died: it was killed or crashed{back}{too}"), Some(advice))
     }
 }
