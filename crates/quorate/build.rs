@@ -1,4 +1,4 @@
-//! Tells the binary what it is built with.
+//! Embeds the compiler version and the target libc in the binary.
 
 use std::env;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The command line, except for `quorate etcd`, whose flags are etcd's and stand in `member::flags`, and `quorate zookeeper`.
+//! Command-line arguments. `quorate etcd` and `quorate zookeeper` parse theirs separately.
 
 use bench::args::BenchCommand;
 use clap::{Args, CommandFactory, Parser, Subcommand};
@@ -17,20 +17,20 @@ pub(crate) struct Cli {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// A cluster on this machine, one process per member; shows who leads, Ctrl-C ends it
+    /// Run a local cluster, one process per member, and show its leader (Ctrl-C stops it)
     Dev(DevArgs),
-    /// Elections step by step in a browser: stories, and a cluster to break and mend
+    /// Explore elections step by step in a browser, with guided scenarios and fault injection
     Lab(LabArgs),
-    /// Say what a server would do with a configuration, without starting one
+    /// Validate a configuration and show its effect, without starting a server
     Check(CheckArgs),
-    /// One member, with etcd's own flags, ETCD_* variables and YAML file (see quorate etcd --help)
+    /// Run an etcd member, configured by etcd's flags, ETCD_* variables or YAML file (see quorate etcd --help)
     #[command(disable_help_flag = true)]
     Etcd {
         /// etcd's flags
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         flags: Vec<String>,
     },
-    /// One ZooKeeper server, with ZooKeeper's own zoo.cfg (see quorate zookeeper --help)
+    /// Run a ZooKeeper server, configured by zoo.cfg (see quorate zookeeper --help)
     #[command(disable_help_flag = true)]
     Zookeeper {
         /// zoo.cfg
@@ -50,38 +50,38 @@ pub(crate) enum Command {
     Why(WhyArgs),
     /// Run, replay and explain simulated clusters by seed
     Sim(SimArgs),
-    /// Measure, ours or theirs
+    /// Benchmark Quorate, etcd or ZooKeeper
     Bench {
         #[command(subcommand)]
         action: BenchCommand,
     },
-    /// Print a shell's completion script
+    /// Print a shell completion script
     Completion {
-        /// Which shell
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
-    /// Prints the table of etcd's flags, as docs/reference/ has it
+    /// Print the table of etcd flags for docs/reference/
     #[command(hide = true)]
     FlagTable,
-    /// Prints the table of zoo.cfg's keys, as docs/reference/ has it
+    /// Print the table of zoo.cfg keys for docs/reference/
     #[command(hide = true)]
     KeyTable,
-    /// Writes the manual pages
+    /// Generate the man pages
     #[command(hide = true)]
     Manual {
-        /// Into this folder
+        /// Output directory
         folder: PathBuf,
     },
-    /// Writes the pages of docs/reference/
+    /// Generate the pages of docs/reference/
     #[command(hide = true)]
     Reference {
-        /// Into this folder
+        /// Output directory
         folder: PathBuf,
     },
 }
 
 impl Cli {
-    /// A shell's completion script, without the commands that are hidden.
+    /// Generates a shell completion script that omits hidden commands.
     pub(crate) fn completion(shell: clap_complete::Shell) -> Vec<u8> {
         let mut script = Vec::new();
         let all = Cli::command();
@@ -93,9 +93,9 @@ impl Cli {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CheckArgs {
-    /// An etcd.yml, a zoo.cfg, or a file of ETCD_* variables such as /etc/default/etcd [default: the variables that are set]
+    /// An etcd.yml, a zoo.cfg, or a file of ETCD_* variables such as /etc/default/etcd [default: the current environment]
     pub(crate) file: Option<PathBuf>,
-    /// etcd's flags, behind --
+    /// etcd flags, after --
     #[arg(last = true)]
     pub(crate) flags: Vec<String>,
 }

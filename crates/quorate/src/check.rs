@@ -1,4 +1,4 @@
-//! `quorate check`: reads a configuration and says what a server would do with it, without starting one.
+//! `quorate check`: validates a configuration and prints its effect, without starting a server.
 
 use crate::args;
 use cli::check::{ConfigFactsAndWarnings, StartupRefusal};
@@ -11,13 +11,12 @@ use std::process::ExitCode;
 enum ConfigFormat {
     /// etcd's YAML.
     Yaml,
-    /// Lines `ETCD_NAME=…`, as /etc/default/etcd has them.
+    /// `ETCD_NAME=…` lines, as in /etc/default/etcd.
     Variables,
     /// ZooKeeper's zoo.cfg.
     ZooCfg,
 }
 
-/// Says it.
 pub(crate) fn run(options: &args::CheckArgs) -> ExitCode {
     match look(options) {
         Ok(ConfigFactsAndWarnings { facts, warnings }) => {
@@ -29,7 +28,7 @@ pub(crate) fn run(options: &args::CheckArgs) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(StartupRefusal { why, code }) => {
-            eprintln!("quorate: it would not start: {why}");
+            eprintln!("quorate: the server would not start: {why}");
             ExitCode::from(code)
         }
     }
@@ -40,8 +39,8 @@ fn look(options: &args::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefu
     let Some(path) = &options.file else {
         let environment: Vec<(String, String)> = environment.filter(|(name, _)| name.starts_with("ETCD_")).collect();
         if environment.is_empty() && options.flags.is_empty() {
-            let why = "nothing was given to check: name an etcd.yml, a zoo.cfg or a file of ETCD_* variables, set such variables, or give \
-                       etcd's flags behind --";
+            let why = "nothing to check: specify an etcd.yml, a zoo.cfg or a file of ETCD_* variables, set ETCD_* variables, or \
+                 pass etcd flags after --";
             return Err(StartupRefusal { why: why.to_owned(), code: 2 });
         }
         return etcd_server::command::dry_run(&options.flags, environment);
@@ -50,14 +49,14 @@ fn look(options: &args::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefu
         text::read(path).map_err(|error| StartupRefusal { why: format!("cannot read {}: {error}", path.display()), code: 2 })?;
     let content = String::from_utf8_lossy(&bytes);
     match form(path, &content) {
-        // Flags count for nothing beside it, which is said.
+        // A config file overrides all flags. Pass them anyway, so that this is reported.
         ConfigFormat::Yaml => etcd_server::command::dry_run(
             &[&["--config-file".to_owned(), path.display().to_string()], &options.flags[..]].concat(),
             Vec::new(),
         ),
         ConfigFormat::Variables => {
             let variables = variables(&content);
-            // Debian's service passes them on.
+            // Debian's service passes these to etcd as flags.
             let passed = variables.iter().filter(|(name, _)| name == ARGUMENTS).flat_map(|(_, value)| value.split_whitespace());
             etcd_server::command::dry_run(
                 &passed.map(str::to_owned).chain(options.flags.clone()).collect::<Vec<_>>(),
@@ -65,7 +64,7 @@ fn look(options: &args::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefu
             )
         }
         ConfigFormat::ZooCfg if !options.flags.is_empty() => {
-            let why = format!("{} is ZooKeeper's, and etcd's flags stand behind --", path.display());
+            let why = format!("{} is a ZooKeeper configuration and cannot be combined with etcd flags after --", path.display());
             Err(StartupRefusal { why, code: 2 })
         }
         ConfigFormat::ZooCfg => zookeeper_server::command::dry_run(path),
@@ -79,7 +78,7 @@ fn is_etcds(variable: &str) -> bool {
     variable.starts_with("ETCD_") || variable == ARGUMENTS
 }
 
-/// Lines that say something.
+/// Returns the lines that are neither blank nor comments.
 fn lines(content: &str) -> impl Iterator<Item = &str> {
     content.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', '!', ';']))
 }
@@ -87,13 +86,13 @@ fn lines(content: &str) -> impl Iterator<Item = &str> {
 fn form(path: &Path, content: &str) -> ConfigFormat {
     let is_variable =
         |line: &str| is_etcds(line.trim_start_matches("export ").trim_start().split('=').next().unwrap_or_default());
-    // All of Debian's file is comments at first.
+    // Debian's default file contains only comments.
     let comments = content.lines().map(|line| line.trim_start_matches(['#', ' ']));
     if lines(content).any(is_variable) || (lines(content).next().is_none() && comments.into_iter().any(is_variable)) {
         return ConfigFormat::Variables;
     }
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
-    // YAML has `name: m1`; ZooKeeper's keys have a `=` behind them, mostly.
+    // YAML has `name: m1`, whereas ZooKeeper keys are usually followed by `=`.
     let is_property = |line: &str| line.find('=').is_some_and(|at| !line[..at].contains([':', '"', '\'', '-']));
     match extension {
         "cfg" => ConfigFormat::ZooCfg,
@@ -103,7 +102,7 @@ fn form(path: &Path, content: &str) -> ConfigFormat {
     }
 }
 
-/// The variables of a file that a shell or systemd reads.
+/// Parses the etcd variables of a shell or systemd environment file.
 fn variables(content: &str) -> Vec<(String, String)> {
     let variable = |line: &str| {
         let (name, value) = line.trim_start_matches("export ").trim_start().split_once('=')?;

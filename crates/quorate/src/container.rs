@@ -1,12 +1,12 @@
-//! The first process of a container: what the originals' images do before their servers start.
+//! The container entrypoint. Performs the same setup as the official etcd and ZooKeeper images.
 //!
 //! ```text
-//!   /docker-entrypoint.sh etcd --name m1 …             runs it
-//!   /docker-entrypoint.sh zkServer.sh start-foreground writes zoo.cfg and myid of ZOO_* variables, hands the folders to the user
-//!                                                      zookeeper, and runs it as that user
+//!   /docker-entrypoint.sh etcd --name m1 …             runs the command
+//!   /docker-entrypoint.sh zkServer.sh start-foreground writes zoo.cfg and myid from ZOO_* variables, chowns the directories
+//!                                                      to the zookeeper user, and runs the command as that user
 //!   /docker-entrypoint.sh bash -c 'echo … >>/conf/zoo.cfg; zkServer.sh start-foreground'
-//!                                                      writes these files, and runs it
-//!   /docker-entrypoint.sh                              etcd if there are ETCD_* variables, else ZooKeeper
+//!                                                      writes the same files and runs the command
+//!   /docker-entrypoint.sh                              runs etcd if ETCD_* variables are set, otherwise ZooKeeper
 //! ```
 
 use rustix::process::{WaitOptions, getuid, wait};
@@ -18,15 +18,15 @@ use std::process::{Command, ExitCode};
 use tokio::signal::unix::{SignalKind, signal};
 use zookeeper_server::command::{EntrypointFiles, container_files};
 
-/// The user `zookeeper` of ZooKeeper's own image, and of ours: folders that the one has written belong to the other's, too.
+/// The uid and gid of the `zookeeper` user. They match the official image, so that volumes work with either one.
 const ZOOKEEPER: u32 = 1000;
 
-/// Prepares what `words` need, and becomes them.
+/// Prepares the environment for the command in `args`, then execs it.
 pub(crate) fn enter(words: &[String]) -> ExitCode {
     let words = match words {
         [] if std::env::vars_os().any(|(name, _)| is_etcds(&name.to_string_lossy())) => vec!["etcd".to_owned()],
         [] => ["zkServer.sh", "start-foreground"].map(str::to_owned).to_vec(),
-        // Flags alone can only be etcd's: ZooKeeper has none.
+        // Bare flags must be for etcd, since ZooKeeper takes none.
         [flag, ..] if flag.starts_with('-') => [&["etcd".to_owned()], words].concat(),
         words => words.to_vec(),
     };
@@ -36,7 +36,7 @@ pub(crate) fn enter(words: &[String]) -> ExitCode {
     let is_server = name.is_some_and(|name| matches!(name, "zkServer.sh" | "zkServer" | "zookeeper"));
     if is_server || !concerns_etcd(&words) {
         let files = container_files();
-        // A zoo.cfg that was mounted stays whose it is.
+        // Do not change the owner of a mounted zoo.cfg.
         let new = files.as_ref().map(EntrypointFiles::config).filter(|path| !path.exists());
         if let Err(why) = files.as_ref().map_or(Ok(()), EntrypointFiles::write) {
             eprintln!("quorate: {why}");
@@ -45,7 +45,7 @@ pub(crate) fn enter(words: &[String]) -> ExitCode {
             let folders = files.map(|files| files.folders).unwrap_or_default();
             let handed = folders.iter().chain(&new).try_for_each(|path| hand_over(path));
             let error = handed.map_or_else(|error| error, |()| command.uid(ZOOKEEPER).gid(ZOOKEEPER).exec());
-            eprintln!("quorate: the server goes on as root, since it cannot become another user: {error}");
+            eprintln!("quorate: cannot switch to the zookeeper user; running the server as root: {error}");
             command = Command::new(&words[0]);
             command.args(&words[1..]);
         }
@@ -55,17 +55,18 @@ pub(crate) fn enter(words: &[String]) -> ExitCode {
     ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
 }
 
-/// Whether a command has to do with etcd: files of ZooKeeper's would be in the way of its data.
+/// Returns whether the command involves etcd, in which case ZooKeeper's files would interfere with its data.
 fn concerns_etcd(words: &[String]) -> bool {
     words.iter().any(|word| word.contains("etcd")) || std::env::vars_os().any(|(name, _)| is_etcds(&name.to_string_lossy()))
 }
 
-/// Whether a variable sets a flag of etcd's. Kubernetes tells every pod of a service called etcd, too: `ETCD_SERVICE_HOST`, `ETCD_PORT`.
+/// Returns whether a variable sets an etcd flag. Excludes those that Kubernetes injects into every pod for a service named etcd,
+/// such as `ETCD_SERVICE_HOST` and `ETCD_PORT`.
 fn is_etcds(variable: &str) -> bool {
     variable.starts_with("ETCD_") && !variable.contains("_SERVICE_") && !variable.contains("_PORT")
 }
 
-/// Gives a folder and all in it to the user `zookeeper`.
+/// Recursively changes the owner of `path` to the `zookeeper` user.
 fn hand_over(path: &Path) -> io::Result<()> {
     let found = match path.symlink_metadata() {
         Ok(found) => found,
@@ -83,8 +84,8 @@ fn hand_over(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The first process inherits all whose parents have died, such as what an impatient probe leaves behind. They stay as zombies until it has
-/// asked how they ended. To be called by servers only: who starts processes wants to know this himself.
+/// When running as PID 1, reaps orphaned processes, such as those left by a timed-out probe, so that they do not remain zombies.
+/// Only for servers: a command that spawns children needs their exit statuses.
 pub(crate) fn adopt_orphans() {
     if std::process::id() != 1 {
         return;
@@ -99,7 +100,7 @@ pub(crate) fn adopt_orphans() {
             }
         });
     };
-    // Without it there are zombies, and nothing worse.
+    // If the thread fails to start, the only consequence is zombies.
     let _ = std::thread::Builder::new().name("orphans".to_owned()).spawn(attend);
 }
 

@@ -1,20 +1,20 @@
-//! The binary. What it does is chosen by its first word, or by the name under which it is called:
+//! The multi-call binary. It dispatches on the name it is invoked under, or on its first argument:
 //!
 //! ```text
-//!   quorate etcd …   or a link called etcd     one member, configured as etcd is          member
-//!   quorate zookeeper … or a link called zookeeper or zkServer
-//!                                              one server, configured as ZooKeeper is    zookeeper
-//!   a link called etcdctl, etcdutl or zkCli.sh the originals' own clients                 etcdctl, zk
-//!   a link called docker-entrypoint.sh         the first process of a container           container
-//!   quorate dev                                a cluster of three on this machine         dev
-//!   quorate lab                                elections, step by step in a browser        lab
-//!   quorate check                              what a configuration would do    check
-//!   quorate get, put, del, watch, lease, …      a small client                             client
-//!   quorate zk                                 a small client for ZooKeeper               zk
-//!   quorate why                                why the leader changed                 why
-//!   quorate restore                            a new cluster of an old one's folders        restore
-//!   quorate recover                            one member goes on without the others       recover
-//!   quorate sim, bench                         simulated clusters; measurements           sim, bench
+//!   quorate etcd, or a link named etcd          an etcd member
+//!   quorate zookeeper, or a link named          a ZooKeeper server
+//!     zookeeper or zkServer
+//!   a link named etcdctl, etcdutl or zkCli.sh   drop-in replacements for those tools
+//!   a link named docker-entrypoint.sh           the container entrypoint
+//!   quorate dev                                 a local three-member cluster
+//!   quorate lab                                 elections, step by step in a browser
+//!   quorate check                               configuration validation
+//!   quorate get, put, del, watch, lease, …      a small etcd client
+//!   quorate zk                                  a small ZooKeeper client
+//!   quorate why                                 explains leader changes
+//!   quorate restore                             creates a new cluster from old data directories
+//!   quorate recover                             makes one member the only member
+//!   quorate sim, bench                          simulation and benchmarks
 //! ```
 
 #![forbid(unsafe_code)]
@@ -43,11 +43,11 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     tls::ignore_system_configuration();
-    // What is no text is no flag either, and is refused as one.
+    // Lossy conversion is enough: a non-UTF-8 argument is rejected later as an invalid flag.
     let arguments: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     let called = arguments.first().and_then(|path| Path::new(path).file_name()).and_then(|name| name.to_str());
     match (called, arguments.get(1).map(String::as_str)) {
-        // A drop-in: linked under etcd's name, the binary takes etcd's flags and nothing else.
+        // Drop-in mode: invoked as `etcd`, the binary accepts only etcd's flags.
         (Some("etcd"), _) => serve(|| etcd_server::command::run(&arguments[1..])),
         (Some("etcdctl"), _) => etcd_client::etcdctl(&arguments[1..]),
         (Some("etcdutl"), _) => etcd_client::etcdutl(&arguments[1..]),
@@ -63,7 +63,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs a server, which may be the first process of a container.
+/// Runs a server, which may be PID 1 in a container.
 fn serve(server: impl FnOnce() -> ExitCode) -> ExitCode {
     container::adopt_orphans();
     server()
@@ -71,14 +71,14 @@ fn serve(server: impl FnOnce() -> ExitCode) -> ExitCode {
 
 fn command(command: Command) -> ExitCode {
     match command {
-        Command::Etcd { .. } | Command::Zookeeper { .. } => unreachable!("main has taken it"),
+        Command::Etcd { .. } | Command::Zookeeper { .. } => unreachable!("handled in main"),
         Command::Dev(options) => dev::run(&options),
         Command::Lab(options) => lab::run(&options),
         Command::Check(options) => check::run(&options),
         Command::EtcdClient(command) => command.run(),
         Command::Zk { reach, action } => zookeeper_client::run(&reach, &action),
         Command::Completion { shell } => {
-            // Without a reader nobody misses it.
+            // Ignore write errors: the reader may close the pipe early.
             let _ = std::io::stdout().write_all(&Cli::completion(shell));
             ExitCode::SUCCESS
         }

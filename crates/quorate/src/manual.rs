@@ -1,4 +1,4 @@
-//! The manual pages, for packages. They say what `--help` says.
+//! Generates man pages for packages from the `--help` texts.
 
 use crate::args::Cli;
 
@@ -7,19 +7,19 @@ use clap_mangen::roff::{Roff, roman};
 use std::io;
 use std::path::Path;
 
-/// Writes a page for each command into a folder.
+/// Writes one page per command into `dir`.
 pub(crate) fn write(folder: &Path) -> io::Result<()> {
     clap_mangen::generate_to(Cli::command(), folder)?;
-    // These two read their arguments by themselves.
-    page(folder, "quorate-etcd", "one etcd member", &etcd_server::command::help())?;
-    page(folder, "quorate-zookeeper", "one ZooKeeper server", &zookeeper_server::command::help())
+    // These two commands parse their arguments without clap.
+    page(folder, "quorate-etcd", "run an etcd member", &etcd_server::command::help())?;
+    page(folder, "quorate-zookeeper", "run a ZooKeeper server", &zookeeper_server::command::help())
 }
 
 fn page(folder: &Path, name: &str, about: &str, text: &str) -> io::Result<()> {
     let mut page = Roff::new();
     page.control("TH", [name, "1", "", concat!("quorate ", env!("CARGO_PKG_VERSION"))]);
     page.control("SH", ["NAME"]).text([roman(format!("{name} - {about}"))]);
-    // The lines stay as they are.
+    // No-fill mode preserves the line breaks.
     page.control("SH", ["DESCRIPTION"]).control("nf", []).text([roman(text)]).control("fi", []);
     std::fs::write(folder.join(format!("{name}.1")), page.render())
 }
@@ -30,12 +30,12 @@ mod tests {
 
     #[test]
     fn the_servers_pages_have_their_settings() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        write(folder.path()).expect("a folder that can be written");
-        let page = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("a page");
+        let folder = tempfile::tempdir().expect("create a temporary directory");
+        write(folder.path()).expect("write the man pages");
+        let page = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("read the man page");
         assert!(page("quorate-etcd.1").contains(r"\-\-initial\-cluster"));
         assert!(page("quorate-zookeeper.1").contains("DATADIR"));
         assert!(page("quorate-snapshot-save.1").contains("SYNOPSIS"));
-        assert!(!folder.path().join("quorate-reference.1").exists(), "it is hidden");
+        assert!(!folder.path().join("quorate-reference.1").exists(), "hidden commands have no page");
     }
 }

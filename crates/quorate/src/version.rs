@@ -12,17 +12,17 @@ pub(crate) fn is_asked(arguments: &[String]) -> bool {
 /// Prints the build details that a bug report should include.
 pub(crate) fn tell() -> ExitCode {
     println!("quorate {}", env!("CARGO_PKG_VERSION"));
-    // Releases are built with it; other builds may hold what was never committed.
-    let commit = option_env!("QUORATE_COMMIT").unwrap_or("not a release, so not recorded");
+    // Set only for release builds. Other builds may contain uncommitted changes.
+    let commit = option_env!("QUORATE_COMMIT").unwrap_or("not recorded (not a release build)");
     let optimized = if cfg!(debug_assertions) { "with assertions" } else { "optimized" };
     let platform = format!("{}-{} with {}, {optimized}", std::env::consts::ARCH, std::env::consts::OS, env!("QUORATE_LIBC"));
     for (name, fact) in [
         ("commit", commit),
         ("compiler", env!("QUORATE_COMPILER")),
         ("platform", &platform),
-        ("features", "all of them: no build leaves any out"),
-        ("answers for etcd", etcd_wire::version::SERVER),
-        ("answers for ZooKeeper", ZOOKEEPER),
+        ("features", "all (included in every build)"),
+        ("etcd API", etcd_wire::version::SERVER),
+        ("ZooKeeper API", ZOOKEEPER),
     ] {
         println!("  {name:<22}{fact}");
     }
