@@ -1,17 +1,17 @@
-//! Programs with crates that nothing else here needs, in a workspace of their own: `tests/standalone`.
+//! Builds the programs in `tests/standalone`, a separate workspace for dependencies that nothing else needs.
 
 use crate::lint;
 use crate::shell::{cargo, quietly, read, root};
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Builds these, at once because they share much, and says where they are.
+/// Builds the packages together, since they share most dependencies. Returns the output directory.
 pub(crate) fn build(names: &[&str]) -> Result<PathBuf, String> {
-    // One of the crates is generated when it is built.
+    // One crate generates code at build time.
     let protoc = read(apart("run").args(["--package", "protoc-path"]))?;
     let mut build = apart("build");
     build.args(names.iter().flat_map(|name| ["--package", name])).env("PROTOC", protoc.trim());
-    // Who has no Clippy can build them all the same.
+    // The build also works without Clippy.
     quietly(build.envs(lint::while_building().into_iter().flatten()))?;
     Ok(target().join("debug"))
 }

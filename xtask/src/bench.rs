@@ -1,8 +1,8 @@
-//! Ours beside the originals, in one go on one machine: a table and a picture in `docs/`.
+//! Benchmarks Quorate against etcd and ZooKeeper on one machine, and writes tables and charts to `docs/`.
 //!
-//! Each load runs against the original's servers and against ours, one after the other, and never at the same time; and that several
-//! times, because a machine is not as fast in one minute as in the next. Every figure comes from `quorate bench`, which anybody can run
-//! alone. Ours is built as for a release, unless a binary is given.
+//! Each workload runs against the original and then against Quorate, never concurrently, for several rounds because machine speed
+//! varies over time. All results come from `quorate bench`, which can also be run directly. Quorate is built as for a release,
+//! unless a binary is given.
 
 mod cores;
 mod etcd;
@@ -17,12 +17,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A load, and what follows `quorate bench etcd` or `zookeeper` to make it.
+/// A workload and its arguments to `quorate bench etcd` or `quorate bench zookeeper`.
 struct Load {
     title: &'static str,
     arguments: &'static str,
     figures: &'static [Figure],
-    /// How often it runs against either.
+    /// Number of runs against each implementation.
     rounds: usize,
 }
 
@@ -30,10 +30,10 @@ const fn load(title: &'static str, arguments: &'static str, figures: &'static [F
     Load { title, arguments, figures, rounds }
 }
 
-/// What is compared, and where it stands in what the bench prints.
+/// A metric to compare, and its location in the benchmark's JSON output.
 struct Figure {
     what: &'static str,
-    /// A JSON pointer; what ends with `server_memory` is a list of servers, of which the largest counts, in MB.
+    /// A JSON pointer. One ending in `server_memory` refers to a list of servers and yields the maximum, in MB.
     pointer: &'static str,
     better: Better,
 }
@@ -44,28 +44,27 @@ enum Better {
     Lower,
 }
 
-/// The end of a page about a release, and about another build.
+/// Page footers for a release build and a source build.
 const OF_RELEASE: &str = "Quorate was built with profile-guided optimization (`cargo xtask dist`).\n\
     The profile covers most of these workloads, so others may benefit less. `cargo build --release` does not use a profile.\n";
 const OF_SOURCE_BUILD: &str = "Quorate was built without the profile-guided optimization of a release (`cargo xtask dist`).\n";
 
-/// The most rounds of any load.
+/// Maximum number of rounds per workload.
 const ROUNDS: usize = 5;
 
-/// Figures of one load, round by round.
+/// The per-round results of one workload.
 struct Compared {
     load: &'static Load,
     rounds: Vec<Round>,
 }
 
-/// The original's figures and ours, in the order of the load's.
+/// The results of the original and of Quorate, in the order of the workload's metrics.
 struct Round {
     theirs: Vec<f64>,
     ours: Vec<f64>,
 }
 
 impl Compared {
-    /// What is in the middle of all rounds.
     fn median(&self, figure: impl Fn(&Round) -> f64) -> f64 {
         let mut values: Vec<f64> = self.rounds.iter().map(figure).collect();
         values.sort_by(f64::total_cmp);
@@ -82,14 +81,14 @@ impl Compared {
 }
 
 impl Round {
-    /// By which factor ours is better.
+    /// Returns a ratio that is above 1 if Quorate is better.
     fn ratio(&self, index: usize, better: Better) -> f64 {
         let (theirs, ours) = (self.theirs[index], self.ours[index]);
         if better == Better::Higher { ours / theirs } else { theirs / ours }
     }
 }
 
-/// Measures the page that `arguments` name, or all, and writes `docs/bench-*.md` and their pictures.
+/// Runs the named benchmark, or all of them, and writes `docs/bench-*.md` and the charts.
 pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
     let (which, built) = match arguments {
         [which @ .., flag, file] if flag == "--binary" => {
@@ -103,8 +102,8 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
         [one] if one == "zookeeper" => vec![&zookeeper::PAGE],
         [one] if one == "cores" => Vec::new(),
         _ => {
-            let expected = "etcd, zookeeper, cores or nothing, and then perhaps --binary FILE";
-            return Err(format!("there is no bench {:?}; expected {expected}", which.join(" ")));
+            let expected = "[etcd | zookeeper | cores] [--binary FILE]";
+            return Err(format!("unknown benchmark {:?}; expected {expected}", which.join(" ")));
         }
     };
     crate::peers::fetch()?;
@@ -118,7 +117,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
     if which.iter().all(|one| one == "cores") { cores::measure(&program) } else { Ok(()) }
 }
 
-/// The end of a page that measures this program.
+/// Returns the page footer that describes how `program` was built.
 fn which_binary(program: &Path) -> Result<&'static str, String> {
     let version = read(Command::new(program).args(["--version", "--verbose"]))?;
     Ok(if version.contains("not a release") { OF_SOURCE_BUILD } else { OF_RELEASE })
@@ -128,7 +127,7 @@ fn compare(program: &Path, page: &Page) -> Result<Vec<Compared>, String> {
     let mut compared: Vec<Compared> = page.loads.iter().map(|load| Compared { load, rounds: Vec::new() }).collect();
     for round in 1..=ROUNDS {
         for Compared { load, rounds } in compared.iter_mut().filter(|compared| round <= compared.load.rounds) {
-            eprintln!("xtask: round {round} of {}: {}: {}, then ours", load.rounds, load.title, page.original);
+            eprintln!("xtask: round {round} of {}: {}: {}, then Quorate", load.rounds, load.title, page.original);
             rounds
                 .push(Round { theirs: measure(program, page, load, page.peer)?, ours: measure(program, page, load, "quorate")? });
         }
@@ -146,10 +145,10 @@ fn measure(program: &Path, page: &Page, load: &Load, peer: &str) -> Result<Vec<f
         .current_dir(root());
     let printed = read(&mut command)?;
     let object: Value =
-        serde_json::from_str(&printed).map_err(|error| format!("the bench printed no JSON ({error}): {printed}"))?;
+        serde_json::from_str(&printed).map_err(|error| format!("the benchmark output is not valid JSON ({error}): {printed}"))?;
     let figures = load.figures.iter();
     figures
-        .map(|figure| found(&object, figure.pointer).ok_or_else(|| format!("the bench does not tell {}", figure.what)))
+        .map(|figure| found(&object, figure.pointer).ok_or_else(|| format!("the benchmark output lacks the metric {}", figure.what)))
         .collect()
 }
 

@@ -1,9 +1,9 @@
-//! What cargo calls in the place of the compiler for our own crates, when everything is checked: Clippy, which also builds. So what is built
-//! for the tests need not be read a second time to be checked.
+//! A rustc wrapper that compiles workspace crates with Clippy, so that one pass both lints and builds them for the tests.
 //!
-//! Where nothing is to be run, it reads our crates and writes no code.
+//! If nothing will be run, it skips code generation.
 //!
-//! Programs of tests are not optimized, whatever the profile says: compiling them so takes four times as long, and the crates that they use are.
+//! Test binaries are never optimized, regardless of the profile: that takes four times as long, and the crates they use are
+//! already optimized.
 
 use std::env;
 use std::ffi::OsString;
@@ -12,17 +12,19 @@ use std::process::Command;
 
 const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
 
-/// With this variable, too, no code is written for our own libraries. What others wrote is taken from where the tests have it: `cargo check`
-/// would read it once more.
+/// Skips code generation for workspace libraries. Dependencies are reused from the test build, whereas `cargo check` would
+/// process them again.
 pub(crate) const READS_ONLY: (&str, &str) = ("QUORATE_READS_ONLY", "1");
 
-/// With these variables cargo calls this program, and a warning is an error. `cargo clippy` sets the same, but for checks alone.
+/// Returns the environment that makes cargo use this wrapper and denies warnings. `cargo clippy` sets the same variables, but
+/// only checks.
 pub(crate) fn variables() -> Result<[(&'static str, String); 2], String> {
-    let this = env::current_exe().map_err(|error| format!("cannot tell where this program is: {error}"))?;
+    let this = env::current_exe().map_err(|error| format!("cannot determine the path of the current executable: {error}"))?;
     Ok([(WRAPPER, this.display().to_string()), ("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__".to_owned())])
 }
 
-/// Becomes the compiler if it is cargo that calls. What is returned then is why it could not.
+/// Execs clippy-driver if invoked as cargo's wrapper. Returns an error message if the exec fails, or `None` if not invoked as the
+/// wrapper.
 pub(crate) fn called_by_cargo(arguments: &[OsString]) -> Option<String> {
     let is_wrapper = env::var_os(WRAPPER).is_some_and(|wrapper| env::current_exe().is_ok_and(|this| this == wrapper));
     is_wrapper.then(|| format!("cannot run clippy-driver: {}", command(arguments).exec()))
@@ -37,7 +39,7 @@ fn command(arguments: &[OsString]) -> Command {
         clippy.arg("--emit=dep-info,metadata");
     }
     if arguments.iter().any(|argument| argument == "--test") {
-        clippy.args(["-C", "opt-level=0"]); // the last one counts
+        clippy.args(["-C", "opt-level=0"]); // the last flag wins
     }
     clippy
 }

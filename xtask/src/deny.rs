@@ -10,7 +10,8 @@ const CONDA_PACKAGE: &str = "cargo-deny>=0.19";
 /// Timeout for downloading the advisory database, as an argument of `timeout`.
 const FETCH_TIMEOUT: &str = "60s";
 
-/// Checks licenses, sources and duplicates. Advisories need the internet, and their result changes without a commit.
+/// Checks licenses, sources and duplicates. Advisories are optional: they need network access, and their result can change
+/// without a commit.
 pub(crate) fn check(with_advisories: bool) -> Result<(), String> {
     let program = match find_or_install() {
         Err(why) if !is_ci() => {

@@ -1,17 +1,16 @@
-//! What people install: `cargo xtask dist` makes all that a release consists of, in `target/dist`:
+//! `cargo xtask dist` builds the release artifacts in `target/dist`:
 //!
 //! ```text
-//!   quorate-v0.1.0-linux-amd64.tar.gz      one folder: the binary, its links and its papers      archive
-//!   quorate_0.1.0_amd64.deb                the same for Debian and its like                      package
-//!   quorate-0.1.0-amd64.tar                the container image                                   crate::image
-//!   quorate-v0.1.0-linux-amd64.profdata    the profile by which the binary was optimized        training
-//!   quorate-v0.1.0-linux-amd64.ld          the order of its functions, part of the profile      layout
+//!   quorate-v0.1.0-linux-amd64.tar.gz      the binary, its symlinks and documentation    archive
+//!   quorate_0.1.0_amd64.deb                the Debian package                            package
+//!   quorate-0.1.0-amd64.tar                the container image                           crate::image
+//!   quorate-v0.1.0-linux-amd64.profdata    the PGO profile used for the build            training
+//!   quorate-v0.1.0-linux-amd64.ld          the function order, part of the profile       layout
 //!   SHA256SUMS
 //! ```
 //!
-//! The same commit and the same profile should give the same bytes, whoever makes them and wherever, as long as Rust, the other tools, and
-//! Debian's packages in the image are the same. The counts differ from run to run, so the profile is released, too:
-//! `--profdata FILE` builds a release again from its commit and its profile.
+//! Builds should be reproducible given the same commit, profile, Rust version, tools and Debian packages. Profile counts vary
+//! between runs, so the profile is published too: `--profdata FILE` rebuilds a release from its commit and its profile.
 
 mod archive;
 mod floor;
@@ -29,35 +28,36 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What is released.
+/// The source and metadata of a release.
 struct Release {
-    /// Its source.
+    /// The source tree.
     tree: PathBuf,
     version: String,
     commit: String,
-    /// Debian's and Go's name of the processor.
+    /// The CPU architecture, as Debian and Go name it.
     architecture: &'static str,
-    /// When the commit was made, in seconds since 1970: every file is as old.
+    /// Commit time in Unix seconds, used as the mtime of every file.
     time: String,
 }
 
-/// Makes a release; with `--check` installs it in fresh Debians, in the place of etcd and ZooKeeper, and with `--quick` only what the tests try.
+/// Builds a release. `--check` tests replacing etcd and ZooKeeper with it on fresh Debian systems; `--quick` runs only
+/// [`check_package`].
 pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
     match arguments {
         [] => make(None),
         [word, file] if word == "--profdata" => make(Some(Path::new(file))),
         [word] if word == "--check" => trial::release(&Release::of_commit()?),
         [word] if word == "--quick" => check_package(),
-        _ => Err("dist takes nothing, --profdata FILE, --check or --quick".to_owned()),
+        _ => Err("usage: cargo xtask dist [--profdata FILE | --check | --quick]".to_owned()),
     }
 }
 
-/// Builds a package around the binary that the tests use, and installs it in the place of etcd and ZooKeeper. Nothing is compiled.
+/// Packages the existing test binary and tests replacing etcd and ZooKeeper with it. Compiles nothing.
 pub(crate) fn check_package() -> Result<(), String> {
     trial::package_of_tests(&Release::of_commit()?)
 }
 
-/// Builds the binary of a release of the last commit, and says where it is.
+/// Builds the release binary from HEAD and returns its path.
 pub(crate) fn binary() -> Result<PathBuf, String> {
     let release = Release { tree: committed()?, ..Release::of_commit()? };
     product::build(&release, &training::profile(&release)?)
@@ -90,13 +90,13 @@ impl Release {
         let architecture = match std::env::consts::ARCH {
             "x86_64" => "amd64",
             "aarch64" => "arm64",
-            other => return Err(format!("nobody has tried a release for {other}")),
+            other => return Err(format!("unsupported release architecture {other}")),
         };
         let last = read(Command::new("git").args(["log", "-1", "--format=%H %ct"]).current_dir(root()))?;
-        let (commit, time) = last.trim().split_once(' ').ok_or("git does not tell the last commit")?;
+        let (commit, time) = last.trim().split_once(' ').ok_or("cannot parse the last commit from git log")?;
         Ok(Release {
             tree: root(),
-            version: version.ok_or("cargo metadata does not know quorate")?.to_owned(),
+            version: version.ok_or("package quorate not found in cargo metadata")?.to_owned(),
             architecture,
             commit: commit.to_owned(),
             time: time.to_owned(),
@@ -116,8 +116,7 @@ impl Release {
     }
 }
 
-/// What the commit has, and nothing that lies beside it. The files are new: cargo goes by their time, and would take what it compiled of another
-/// commit for this one's.
+/// Exports HEAD to a clean directory. The files get fresh mtimes, or cargo would reuse artifacts built from another commit.
 fn committed() -> Result<PathBuf, String> {
     let tree = empty_folder("source")?;
     let unpack = "git archive HEAD | tar --extract --touch --directory \"$1\"";
@@ -125,17 +124,16 @@ fn committed() -> Result<PathBuf, String> {
     Ok(tree)
 }
 
-/// Where a release is.
 fn folder() -> PathBuf {
     root().join("target/dist")
 }
 
-/// Where its parts are made.
+/// Returns the directory for intermediate files.
 fn workshop() -> PathBuf {
     root().join("target/dist-parts")
 }
 
-/// An empty folder there.
+/// Creates an empty directory under [`work_dir`].
 fn empty_folder(name: &str) -> Result<PathBuf, String> {
     let folder = workshop().join(name);
     let _ = fs::remove_dir_all(&folder);
@@ -147,7 +145,7 @@ fn make_folder(path: &Path) -> Result<(), String> {
     fs::create_dir_all(path).map_err(|error| format!("cannot create {}: {error}", path.display()))
 }
 
-/// Copies files and folders as they are.
+/// Copies recursively, preserving attributes.
 fn copy(from: &Path, to: &Path) -> Result<(), String> {
     quietly(Command::new("cp").arg("-a").arg(from).arg(to))
 }

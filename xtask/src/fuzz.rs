@@ -1,23 +1,22 @@
-//! libFuzzer, on everything in `fuzz/`.
+//! Runs libFuzzer on all targets in `fuzz/`.
 //!
-//! cargo-fuzz is built into `target/tools` and leaves its builds in `target/fuzz`, so that nothing is installed. With a nightly
-//! compiler it also looks for memory errors. That adds little: the parsers that it calls are safe Rust.
+//! cargo-fuzz is built into `target/tools` and builds into `target/fuzz`, so nothing is installed globally. With a nightly
+//! compiler it also detects memory errors, which adds little because the parsers are safe Rust.
 
 use crate::shell::{exists, quietly, root, run};
 use std::path::PathBuf;
 use std::process::Command;
 
-/// How long, unless `QUORATE_FUZZ_SECONDS` says otherwise.
+/// Default duration, overridden by `QUORATE_FUZZ_SECONDS`.
 const SECONDS: u32 = 180;
 
-/// Looks for bytes that reach code which none has reached before.
 pub(crate) fn fuzz() -> Result<(), String> {
     let seconds = match std::env::var("QUORATE_FUZZ_SECONDS") {
-        Ok(text) => text.parse().map_err(|_| format!("QUORATE_FUZZ_SECONDS must be a whole number, and is {text:?}"))?,
+        Ok(text) => text.parse().map_err(|_| format!("invalid QUORATE_FUZZ_SECONDS {text:?}: expected an integer"))?,
         Err(_) => SECONDS,
     };
     if !["c++", "g++", "clang++"].iter().any(|compiler| exists(compiler)) {
-        return Err("libFuzzer is written in C++: a compiler is needed (package g++ or clang)".to_owned());
+        return Err("libFuzzer requires a C++ compiler: install g++ or clang".to_owned());
     }
     let tools = install()?;
     let mut path = std::ffi::OsString::from(tools.join("bin"));
@@ -26,7 +25,7 @@ pub(crate) fn fuzz() -> Result<(), String> {
         path.push(others);
     }
     let mut fuzzing = Command::new("cargo");
-    // The cargo that runs this program has said which toolchain is meant, and that may be another one.
+    // The inherited `CARGO` selects the parent's toolchain, which may not be the one needed here.
     fuzzing.env_remove("CARGO").env("PATH", path).current_dir(root());
     fuzzing.args(["fuzz", "run", "--fuzz-dir", "fuzz", "--target-dir", "target/fuzz", "--features", "libfuzzer"]);
     if quietly(Command::new("cargo").args(["+nightly", "--version"])).is_ok() {
@@ -38,7 +37,7 @@ pub(crate) fn fuzz() -> Result<(), String> {
     run(fuzzing.args(["any", "--", &limit, "-max_len=4096", "-timeout=20", "-rss_limit_mb=3000", "-verbosity=0"]))
 }
 
-/// Builds cargo-fuzz, unless it is there.
+/// Builds cargo-fuzz if it is missing.
 fn install() -> Result<PathBuf, String> {
     let tools = root().join("target/tools");
     if !tools.join("bin/cargo-fuzz").is_file() {

@@ -1,13 +1,14 @@
-//! `cargo xtask image`: one container image in the place of both originals', in `target/image`:
+//! `cargo xtask image` builds one container image that replaces both the etcd and ZooKeeper images, in `target/image`:
 //!
 //! ```text
-//!   quorate-0.1.0-amd64.tar     an OCI archive, which `docker load` takes, too
-//!     layer 1                   Debian's: a C library, a shell and nc, for probes                 root
-//!     layer 2                   the binary, its names, and folders for data                      root
-//!     configuration             the variables, ports and first process of the originals' images  oci
+//!   quorate-0.1.0-amd64.tar     an OCI archive, also accepted by `docker load`
+//!     layer 1                   from Debian: libc, plus a shell and nc for probes               root
+//!     layer 2                   the binary, its symlinks and the data directories               root
+//!     configuration             the environment, ports and entrypoint of the official images    oci
 //! ```
 //!
-//! No engine is needed: an image is some JSON and tar. The same binary and the same packages of Debian give the same bytes.
+//! No container engine is needed, since an image is just JSON and tar files. The output is reproducible given the same binary and
+//! Debian packages.
 
 mod compose;
 mod oci;
@@ -19,18 +20,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Whose image this is, and when it was made.
+/// The image's version and build metadata.
 struct Release {
     version: String,
-    /// Go's and OCI's name of the processor.
+    /// The CPU architecture, as Go and OCI name it.
     architecture: &'static str,
-    /// When the commit was made, in seconds since 1970, and as a date: every file is as old.
+    /// Commit time in Unix seconds, used as the mtime of every file. `date` is the same time, formatted.
     seconds: String,
     date: String,
 }
 
-/// Makes the image of a binary, which is the released one unless another is named. `--check` starts it in many ways, also as compose files say:
-/// ours, and those that are named.
+/// Builds the image from the release binary or a given one. `--check` runs the image in several configurations, including the
+/// compose files in `docs/deploy` and any given ones.
 pub(crate) fn image(arguments: &[String]) -> Result<(), String> {
     let release = Release::of_commit("HEAD")?;
     match arguments {
@@ -41,11 +42,11 @@ pub(crate) fn image(arguments: &[String]) -> Result<(), String> {
             trial::check(&archive(&release), &files)
         }
         [binary] if !binary.starts_with('-') => make(&release, Path::new(binary)).map(|_| ()),
-        _ => Err("image takes nothing, a binary, or --check with compose files".to_owned()),
+        _ => Err("usage: cargo xtask image [BINARY | --check [COMPOSE_FILE]...]".to_owned()),
     }
 }
 
-/// Puts the image of a commit's binary into a folder.
+/// Builds the image for a release and copies it to `dir`.
 pub(crate) fn of_release(commit: &str, binary: &Path, folder: &Path) -> Result<(), String> {
     let image = make(&Release::of_commit(commit)?, binary)?;
     quietly(Command::new("cp").arg(image).arg(folder))
@@ -70,7 +71,7 @@ impl Release {
         let architecture = match std::env::consts::ARCH {
             "x86_64" => "amd64",
             "aarch64" => "arm64",
-            other => return Err(format!("nobody has tried an image for {other}")),
+            other => return Err(format!("unsupported image architecture {other}")),
         };
         let time = |form: &str| {
             let mut log = Command::new("git");
@@ -78,20 +79,20 @@ impl Release {
             read(log.env("TZ", "UTC").current_dir(tree())).map(|time| time.trim().to_owned())
         };
         Ok(Release {
-            version: version.ok_or("cargo metadata does not know quorate")?.to_owned(),
+            version: version.ok_or("package quorate not found in cargo metadata")?.to_owned(),
             architecture,
             seconds: time("%ct")?,
             date: time("%cd")?,
         })
     }
 
-    /// The binary that people install by other ways, too.
+    /// Extracts the binary from the release archive.
     fn binary(&self) -> Result<PathBuf, String> {
         let name = format!("quorate-v{}-linux-{}", self.version, self.architecture);
         let archive = tree().join("target/dist").join(format!("{name}.tar.gz"));
         if !archive.is_file() {
             let path = archive.display();
-            return Err(format!("{path} is missing: `cargo xtask dist` makes it; or name a binary: `cargo xtask image PATH`"));
+            return Err(format!("{path} is missing: run `cargo xtask dist` first, or specify a binary with `cargo xtask image PATH`"));
         }
         let folder = empty_folder("released")?;
         run(Command::new("tar")
@@ -109,7 +110,7 @@ fn archive(release: &Release) -> PathBuf {
     tree().join("target/image").join(format!("quorate-{}-{}.tar", release.version, release.architecture))
 }
 
-/// An empty folder for a part of the image.
+/// Creates an empty directory for intermediate files.
 fn empty_folder(name: &str) -> Result<PathBuf, String> {
     let folder = tree().join("target/image/parts").join(name);
     let _ = fs::remove_dir_all(&folder);

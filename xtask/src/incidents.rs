@@ -1,4 +1,4 @@
-//! All incidents that the tests make on real processes, and what `quorate why` names: a table.
+//! Runs the incident tests on real processes and tabulates the diagnoses of `quorate why`.
 
 use crate::shell::metadata;
 use crate::stages::Tally;
@@ -6,7 +6,7 @@ use crate::test::cargo_test;
 use std::path::PathBuf;
 use std::{fs, io};
 
-/// Runs them as their tests say; with a seed, on other members, for other times, and under load.
+/// Runs all incidents. A seed varies the affected members and the durations, and adds load.
 pub(crate) fn incidents(seed: Option<&str>) -> Result<Tally, String> {
     let target = metadata()?["target_directory"].as_str().map(PathBuf::from).ok_or("cargo metadata has no target_directory")?;
     let report = target.join("incidents.tsv");
@@ -15,20 +15,20 @@ pub(crate) fn incidents(seed: Option<&str>) -> Result<Tally, String> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(cannot(error)),
         _ => {}
     }
-    let path = report.to_str().ok_or_else(|| format!("{} is no text", report.display()))?;
+    let path = report.to_str().ok_or_else(|| format!("path {} is not valid UTF-8", report.display()))?;
     let mut variables = vec![("QUORATE_INCIDENTS_REPORT", path)];
     variables.extend(seed.map(|seed| ("QUORATE_INCIDENTS_SEED", seed)));
     let tally = cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "incidents::"], &variables)?;
     let rows = fs::read_to_string(&report).map_err(cannot)?;
     println!(
-        "\nWhat `quorate why` says of them{}:\n\n{}",
+        "\nDiagnoses by `quorate why`{}:\n\n{}",
         seed.map_or_else(String::new, |seed| format!(", QUORATE_INCIDENTS_SEED={seed}")),
         table(&rows)
     );
     Ok(tally)
 }
 
-/// The rows that the tests wrote, in order and aligned, and how many are right.
+/// Sorts and aligns the rows that the tests wrote, and counts the correct diagnoses.
 fn table(rows: &str) -> String {
     let mut rows: Vec<Vec<&str>> = rows.lines().map(|row| row.split('\t').collect()).collect();
     rows.sort_unstable();
@@ -44,7 +44,7 @@ fn table(rows: &str) -> String {
         table += &format!("{}\n", cells.join("  ").trim_end());
     }
     let right = rows.iter().filter(|row| row.get(2) == Some(&"right")).count();
-    table + &format!("\n{right} of {} right\n", rows.len())
+    table + &format!("\n{right} of {} correct\n", rows.len())
 }
 
 #[cfg(test)]
@@ -55,7 +55,8 @@ mod tests {
     fn the_table_counts_what_is_right() {
         let rows = "etcd: two\t[Paused]\tWRONG\tWhy: it was killed.\netcd: one\t[Killed]\tright\tWhy: it was killed.\n";
         let expected =
-            "etcd: one  [Killed]  right  Why: it was killed.\netcd: two  [Paused]  WRONG  Why: it was killed.\n\n1 of 2 right\n";
+            "etcd: one  [Killed]  right  Why: it was killed.\netcd: two  [Paused]  WRONG  Why: it was killed.\n\n1 of 2 \
+             correct\n";
         assert_eq!(table(rows), expected);
     }
 }

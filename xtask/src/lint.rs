@@ -1,10 +1,9 @@
-//! Format and lints.
+//! Formatting and lints.
 
 use crate::compiler;
 use crate::shell::{PROFILE, built, cargo, read, root, run};
 use std::process::Command;
 
-/// The workspaces.
 const FORMATTED: [&str; 2] = ["Cargo.toml", "tests/standalone/Cargo.toml"];
 
 pub(crate) fn format() -> Result<(), String> {
@@ -12,23 +11,23 @@ pub(crate) fn format() -> Result<(), String> {
     FORMATTED.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--check", "--manifest-path", manifest])))
 }
 
-/// Has everything checked that is built with these variables.
+/// Returns the environment that runs Clippy as part of a build.
 pub(crate) fn while_building() -> Result<[(&'static str, String); 2], String> {
     install("clippy", "clippy")?;
     compiler::variables()
 }
 
-/// Writes what the two would complain of, the Rust of etcd's messages, and docs/reference/.
+/// Applies Clippy and rustfmt fixes, and regenerates the protobuf code and docs/reference/.
 pub(crate) fn fix() -> Result<(), String> {
     crate::messages::write()?;
     run(cargo("clippy").args(PROFILE).args(["--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
     FORMATTED.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--manifest-path", manifest])))?;
-    // As the tests build it: without a test among the targets, packages have other features and are built anew.
+    // Build as the tests do. Without a test target, features resolve differently and packages are rebuilt.
     run(cargo("test").args(PROFILE).args(["--workspace", "--test", "processes", "--no-run"]))?;
     run(Command::new(built("quorate")?).arg("reference").arg(root().join("docs/reference")))
 }
 
-/// Where rustup can bring what is missing.
+/// Installs a missing component with rustup.
 fn install(component: &str, command: &str) -> Result<(), String> {
     if read(cargo(command).arg("--version")).is_ok() {
         return Ok(());

@@ -1,7 +1,6 @@
-//! What the project does with itself: `cargo xtask <command>`.
+//! Project automation: `cargo xtask <command>`.
 //!
-//! Plain Rust beside the product, so that a fresh clone needs nothing but cargo. `test` and `prove` never write to tracked
-//! files; `fix` and `bench` do.
+//! Written in Rust, so that a fresh clone needs only cargo. `test` and `prove` never modify tracked files; `fix` and `bench` do.
 
 mod apart;
 mod bench;
@@ -32,32 +31,33 @@ const USAGE: &str = "\
 usage: cargo xtask <command>
 
   test [NAME]…
-           every test that needs nothing but Rust and a C compiler, or those with NAME in their names
+           run the tests that need only Rust and a C compiler, or those whose names contain NAME
   test --all
-           what must hold before a change goes in: lints, every test, also beside the original servers and
-           clients, and half a minute of search
-  prove    `test --all` with an hour of search, Rust's clients, damage in every sector, and libFuzzer; then the
-           figures of failover
+           run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
+           and half a minute of simulation
+  prove    run `test --all` with an hour of simulation, plus the Rust client tests, per-sector corruption tests,
+           libFuzzer and the failover benchmarks
   incidents [SEED]
-           do to real clusters what happens to them at night, and show what `quorate why` says of it; with a seed, on
-           other members, for other times, and under load
-  fuzz     look for bytes that harm, with libFuzzer, for QUORATE_FUZZ_SECONDS (180)
-  bench    measure ours beside the originals and write the comparison into docs/; takes about two hours;
-           `bench etcd`, `bench zookeeper` and `bench cores` do one page; ours is the last commit, built as for a release,
-           or the file after `--binary`
-  fix      format, apply what clippy can fix by itself, and write docs/reference/ and the Rust of etcd's messages
-  tidy     check the arrows between crates, the state of the files, and links
+           inject realistic failures into real clusters and show how `quorate why` diagnoses them; SEED varies
+           the members and durations, and adds load
+  fuzz     run libFuzzer for QUORATE_FUZZ_SECONDS (default 180)
+  bench [etcd | zookeeper | cores] [--binary FILE]
+           benchmark Quorate against etcd and ZooKeeper and write the results to docs/ (about two hours for all
+           pages); uses a release build of HEAD unless `--binary` is given
+  fix      format, apply Clippy's automatic fixes, and regenerate docs/reference/ and the protobuf code
+  tidy     check crate dependencies, file conventions and links
   lint-scripts
            lint JavaScript and Python files with ESLint, Ruff and mypy
   deny     check the dependencies' licenses, sources, duplicates and advisories with cargo-deny
-  dist     make what people install, in target/dist; `dist --check` then installs it in fresh Debians in the place of
-           the originals; `dist --quick` does that with the tests' binary, on a copy of this machine;
-           `dist --profdata FILE` builds a release again, from its commit and its profile
-  image    make only the container image, of the binary that `dist` made or of a named one, in target/image;
-           `image --check` starts it, also as the compose files of docs/deploy say; `image --check FILE` tries others
-  peers    fetch the original servers and clients that tests talk to into target/peers
+  dist     build the release artifacts in target/dist; `dist --check` then tests replacing etcd and ZooKeeper on
+           fresh Debian systems; `dist --quick` does so with the test binary, on an overlay of this host;
+           `dist --profdata FILE` rebuilds a release from its commit and its profile
+  image [BINARY]
+           build only the container image in target/image, from BINARY or the output of `dist`;
+           `image --check [FILE]…` runs it, including with the compose files in docs/deploy and each FILE
+  peers    fetch the upstream servers and clients that the tests use into target/peers
   screenshots
-           write the pictures of the pages that README.md and the manuals show into docs/screenshots
+           regenerate the screenshots for README.md and the manuals in docs/screenshots
 ";
 
 fn main() -> ExitCode {
@@ -85,7 +85,7 @@ fn main() -> ExitCode {
             print!("{USAGE}");
             Ok(())
         }
-        Some(other) => Err(format!("there is no command {other:?}\n\n{USAGE}")),
+        Some(other) => Err(format!("unknown command {other:?}\n\n{USAGE}")),
         None => Err(USAGE.to_owned()),
     };
     match result {
@@ -99,7 +99,7 @@ fn main() -> ExitCode {
 
 fn all_incidents(seed: Option<&str>) -> Result<(), String> {
     let mut stages = Stages::default();
-    stages.run("fetching the originals", peers::fetch);
+    stages.run("fetch test dependencies", peers::fetch);
     stages.run("incidents", || incidents::incidents(seed));
     stages.report()
 }

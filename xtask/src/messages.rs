@@ -1,5 +1,5 @@
-//! The Rust of etcd's messages and services, in `crates/etcd/wire/src/pb`, is generated from its .proto files and tracked: so nobody who
-//! builds Quorate builds the generator, too.
+//! Generates the protobuf messages and services in `crates/etcd/wire/src/pb` from etcd's .proto files. The output is checked in,
+//! so building Quorate does not require building the generator.
 
 use crate::apart;
 use crate::shell::{read, root, run};
@@ -7,7 +7,7 @@ use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::process::Command;
 
-/// All that the generator reads and writes.
+/// The generator's inputs and outputs.
 const PATHS: [&str; 7] = [
     "crates/etcd/wire/proto",
     "crates/etcd/wire/src/pb",
@@ -18,11 +18,10 @@ const PATHS: [&str; 7] = [
     "tests/standalone/messages/src",
 ];
 
-/// What these held when the generator last wrote.
+/// File that stores the hash of [`PATHS`] as of the last generation.
 const DIGEST: &str = "tests/standalone/messages/digest";
 
-/// Complains of what `write` would change. As long as nothing has changed, nothing would: the generator takes longer to build than all
-/// that it could say.
+/// Fails if the generated code is out of date. Skips the generator, which is slow to build, if the digest is unchanged.
 pub(crate) fn check() -> Result<(), String> {
     let is_as_written = fs::read_to_string(root().join(DIGEST)).is_ok_and(|tracked| digest().is_ok_and(|now| now == tracked));
     if is_as_written { Ok(()) } else { generator("check") }
@@ -37,7 +36,7 @@ fn generator(what: &str) -> Result<(), String> {
     run(Command::new(apart::build(&["messages"])?.join("messages")).arg(what))
 }
 
-/// Another release of Rust may count otherwise; then the generator is asked until `write` runs again.
+/// The hash may differ between Rust releases. In that case `check` runs the generator until the next `write`.
 fn digest() -> Result<String, String> {
     let list = ["ls-files", "--cached", "--others", "--exclude-standard", "--"];
     let files = read(Command::new("git").args(list).args(PATHS).current_dir(root()))?;

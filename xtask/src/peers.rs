@@ -1,7 +1,7 @@
-//! The real parts: original servers and clients that tests talk to, fetched into `target/peers`.
+//! Fetches the upstream servers and clients that the tests use into `target/peers`.
 //!
-//! Servers come from Debian, with Debian's own tools and checked by Debian's own signatures, from the mirror that this machine
-//! already uses. Nothing is installed: packages are unpacked into
+//! Servers come from the host's Debian mirror, using Debian's tools and signature checks. Nothing is installed, and a private apt
+//! state leaves the system's package lists untouched. Packages are unpacked into:
 //!
 //! ```text
 //!   target/peers/etcd-3.5.16/etcd        target/peers/etcdctl-3.5.16/etcdctl
@@ -14,9 +14,8 @@
 //!   target/peers/docker-compose/           target/peers/kubernetes-validate/     target/peers/kerberos/
 //! ```
 //!
-//! with an apt state of their own, so that the system's lists stay as they are. Folders of Java programs hold a file `classpath`:
-//! a jar a line, relative to the folder. Beside them stand small programs around clients that are libraries, built here: Curator, and for
-//! `prove` Rust's etcd-client and zookeeper-client.
+//! Each Java program's directory has a `classpath` file with one relative jar path per line. Small drivers for client libraries
+//! are also built here: for Curator and, for `prove`, the Rust crates etcd-client and zookeeper-client.
 
 mod apt;
 mod archive;
@@ -36,10 +35,10 @@ use crate::shell::root;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A piece of what tests need, and who brings it.
+/// Fetches one test dependency.
 type Fetcher = fn() -> Result<(), String>;
 
-/// Fetches what is missing. What can be fetched is, even if the rest cannot.
+/// Fetches all missing dependencies, continuing after failures.
 pub(crate) fn fetch() -> Result<(), String> {
     let all: [Fetcher; 11] = [
         etcd::fetch,
@@ -58,24 +57,24 @@ pub(crate) fn fetch() -> Result<(), String> {
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
 }
 
-/// Packages of a Debian release, as they are.
+/// Downloads packages from a Debian release without unpacking them.
 pub(crate) fn download(suite: &'static str, packages: &[&str], into: &Path) -> Result<(), String> {
     let packages: Vec<String> = packages.iter().map(|package| (*package).to_owned()).collect();
     apt::Apt::open(suite)?.download(&packages, into).map(|_| ())
 }
 
-/// Where this machine gets Debian's packages.
+/// Returns the URI of the host's Debian mirror.
 pub(crate) fn mirror() -> Result<String, String> {
     sources::debian_mirror().map(|mirror| mirror.uri)
 }
 
-/// Where tests look.
+/// Returns the directory in which the tests expect `name`.
 pub(crate) fn folder(name: &str) -> PathBuf {
     root().join("target/peers").join(name)
 }
 
-/// An empty folder beside `name`: what is made in it takes its place at once, so that an interrupted run leaves nothing that
-/// looks whole.
+/// Creates an empty staging directory for `name`. It is renamed into place at the end, so an interrupted run leaves nothing that
+/// looks complete.
 fn aside(name: &str) -> Result<PathBuf, String> {
     let aside = folder(&format!(".{name}"));
     let _ = fs::remove_dir_all(&aside);
@@ -83,7 +82,7 @@ fn aside(name: &str) -> Result<PathBuf, String> {
     Ok(aside)
 }
 
-/// The end of what `aside` began.
+/// Renames the [`staging_dir`] of `name` into place.
 fn into_place(name: &str) -> Result<(), String> {
     let whole = folder(name);
     let _ = fs::remove_dir_all(&whole);

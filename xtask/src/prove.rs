@@ -1,4 +1,4 @@
-//! What a release is worth.
+//! Release qualification.
 
 use crate::fuzz::fuzz;
 use crate::incidents::incidents;
@@ -8,7 +8,7 @@ use crate::shell::{cargo, run};
 use crate::test::{all, cargo_test};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Go etcd's figures, ours when the leader dies and when it hangs; the same for ZooKeeper.
+/// Failover benchmarks for etcd, then ZooKeeper: the original, Quorate with a killed leader, and Quorate with a hung leader.
 const FAILOVERS: [&[&str]; 6] = [
     &["--peer", "etcd"],
     &[],
@@ -18,20 +18,20 @@ const FAILOVERS: [&[&str]; 6] = [
     &["--peer", "quorate-zookeeper", "--hang", "--kills", "4"],
 ];
 
-/// Everything that must hold, for longer; Rust's clients; every sector of large logs, damaged in turn; libFuzzer; and the figures that
-/// the README quotes.
+/// Runs the pre-merge checks at release effort, then the Rust client tests, incidents, per-sector corruption of large logs,
+/// libFuzzer, and the benchmarks that the README quotes.
 pub(crate) fn prove() -> Result<(), String> {
     let mut stages = all(&Effort::RELEASE);
-    stages.run("building Rust's clients", peers::client::build);
+    stages.run("build Rust clients", peers::client::build);
     let clients = ["--workspace", "--test", "processes"];
-    stages.run("more clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
+    stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
     stages.run("incidents", || incidents(None));
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
-    stages.run("incidents, varied", || incidents(Some(&seed)));
+    stages.run("randomized incidents", || incidents(Some(&seed)));
     let storage = ["--workspace", "--test", "storage"];
-    stages.run("damage in every sector", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
+    stages.run("per-sector corruption", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
     stages.run("libFuzzer", fuzz);
-    stages.run("figures of failover", || FAILOVERS.iter().try_for_each(|more| bench_failover(more)));
+    stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|more| bench_failover(more)));
     stages.report()
 }
 

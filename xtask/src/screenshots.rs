@@ -1,4 +1,4 @@
-//! Pictures of the pages that Quorate serves: what README.md and the manuals show of them.
+//! Takes the screenshots of Quorate's web pages for README.md and the manuals.
 
 use crate::shell::{PROFILE, built, cargo, root, run};
 use crate::{lint, peers};
@@ -8,20 +8,20 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-/// What each picture is called, what serves the page, and what `tests/tools/browser/screenshots.cjs` does there.
+/// File name, `quorate` arguments, and scenario in `tests/tools/browser/screenshots.cjs`.
 const SCREENSHOTS: [(&str, &[&str], &str); 3] = [
     ("live-etcd.webp", &["dev", "--json", "--fresh", "--base-port", "12379"], "raft"),
     ("live-zookeeper.webp", &["dev", "--json", "--fresh", "--base-port", "12181", "--zookeeper"], "ensemble"),
     ("lab.webp", &["lab", "--port", "0"], "lab"),
 ];
 
-/// Larger ones would make a clone slow.
+/// Maximum size of a screenshot, to keep clones fast.
 const BYTES_MAX: u64 = 150_000;
 
-/// Writes all pictures into `docs/screenshots`.
+/// Writes all screenshots to `docs/screenshots`.
 pub(crate) fn take() -> Result<(), String> {
     peers::fetch()?;
-    // As `test --all` builds it: nothing is built twice.
+    // Build as `test --all` does, to reuse its artifacts.
     run(cargo("build").args(PROFILE).args(["--bin", "quorate"]).envs(lint::while_building()?))?;
     let program = built("quorate")?;
     let folder = root().join("docs/screenshots");
@@ -36,18 +36,18 @@ pub(crate) fn take() -> Result<(), String> {
         run(node.env("SCREENSHOT", &picture))?;
         let bytes = fs::metadata(&picture).map_err(|error| format!("{}: {error}", picture.display()))?.len();
         if bytes > BYTES_MAX {
-            return Err(format!("{} has {bytes} bytes; at most {BYTES_MAX} are wanted", picture.display()));
+            return Err(format!("{} is {bytes} bytes, over the limit of {BYTES_MAX}", picture.display()));
         }
         println!("xtask: wrote {}", picture.display());
     }
     Ok(())
 }
 
-/// A page that is served until this is dropped.
+/// A process that serves a page. Killed on drop.
 struct Served {
     process: Child,
     address: String,
-    /// `dev` ends when nobody can read what it says.
+    /// Kept open because `dev` exits when its stdout closes.
     _lines: BufReader<ChildStdout>,
 }
 
@@ -55,17 +55,17 @@ impl Served {
     fn start(program: &Path, arguments: &[&str]) -> Result<Served, String> {
         let folder = root().join("target/screenshots");
         fs::create_dir_all(&folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
-        // A note of its own: other commands go on with the cluster that somebody runs beside this.
+        // Use a private runtime directory, so that other commands keep using any dev cluster that is already running.
         let command = &mut Command::new(program);
         command.args(arguments).current_dir(&folder).env("XDG_RUNTIME_DIR", &folder).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut process = command.spawn().map_err(|error| format!("cannot run {}: {error}", program.display()))?;
         let mut line = String::new();
-        let mut lines = BufReader::new(process.stdout.take().expect("it is piped"));
+        let mut lines = BufReader::new(process.stdout.take().expect("stdout is piped"));
         let read = lines.read_line(&mut line);
         let served = Served { process, address: address(&line).unwrap_or_default(), _lines: lines };
         match read {
             Ok(_) if !served.address.is_empty() => Ok(served),
-            _ => Err(format!("quorate {} does not say where its page is: {line:?}", arguments.join(" "))),
+            _ => Err(format!("quorate {} did not print its page URL: {line:?}", arguments.join(" "))),
         }
     }
 }
@@ -77,7 +77,7 @@ impl Drop for Served {
     }
 }
 
-/// `dev` prints JSON, and `lab` a sentence that begins with it.
+/// Extracts the page URL. `dev` prints JSON, and `lab` prints a line that starts with the URL.
 fn address(line: &str) -> Option<String> {
     match serde_json::from_str::<Value>(line) {
         Ok(ready) => ready["page"].as_str().map(str::to_owned),

@@ -1,13 +1,14 @@
-//! The simulator, for a while.
+//! Runs the simulator for a fixed time.
 
 use crate::shell::{built, run};
 use std::process::Command;
 
-/// How long and how often. Searches get a time, not a count, so that a slow machine ends as soon as a quick one.
+/// Test durations and iteration counts. Simulation is limited by time rather than seed count, so it takes equally long on any
+/// machine.
 pub(crate) struct Effort {
-    /// Of the simulator, for each kind of cluster.
+    /// Time spent simulating each cluster configuration.
     cluster_seconds: u32,
-    /// What the tests read from their environment; without, they make do with less.
+    /// Environment variables that raise the tests' effort above the defaults.
     pub(crate) variables: [(&'static str, &'static str); 5],
 }
 
@@ -23,7 +24,7 @@ impl Effort {
         ],
     };
 
-    /// What a release is worth.
+    /// The effort for release qualification.
     pub(crate) const RELEASE: Effort = Effort {
         cluster_seconds: 600,
         variables: [
@@ -36,8 +37,8 @@ impl Effort {
     };
 }
 
-/// The clusters that are simulated: the protocols alone; etcd's keyspace, leases and watches above the first, and ZooKeeper's tree and
-/// sessions above the others.
+/// The simulated configurations: Raft and Zab alone, the etcd stack (keyspace, leases, watches) and the ZooKeeper stack (tree,
+/// sessions).
 const CLUSTERS: [&[&str]; 6] = [
     &["--protocol", "raft", "--members", "5"],
     &["--protocol", "zab", "--members", "5"],
@@ -47,11 +48,11 @@ const CLUSTERS: [&[&str]; 6] = [
     &["--stack", "zookeeper", "--members", "3", "--observers", "2"],
 ];
 
-/// Simulated clusters, in the binary that the tests have built. Each closing line says how many seeds there was time for.
+/// Runs the simulator from the test build. Each summary line reports the number of seeds completed.
 pub(crate) fn search(effort: &Effort) -> Result<(), String> {
     let quorate = built("quorate")?;
     let seconds = effort.cluster_seconds.to_string();
-    // It takes what tests leave of the processors: they wait for real clusters, whose leaders it would disturb.
+    // Run at low priority, so as not to disturb the leaders of the real clusters in concurrent tests.
     let runs =
         CLUSTERS.iter().map(|cluster| run(Command::new("nice").arg(&quorate).args(["sim", "--for", &seconds]).args(*cluster)));
     let failed: Vec<String> = runs.filter_map(Result::err).collect();

@@ -1,16 +1,16 @@
-//! Running other programs, and saying so.
+//! Helpers for running external commands.
 
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The workspace's folder.
+/// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().expect("xtask lies in the workspace").to_owned()
+    here.parent().expect("xtask is inside the workspace").to_owned()
 }
 
-/// Runs `command` with its output shown, and fails if it does.
+/// Echoes and runs `command` with inherited output. Fails on a nonzero exit status.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     let shown = show(command);
     eprintln!("xtask: {shown}");
@@ -21,12 +21,12 @@ pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     }
 }
 
-/// Runs `command` without a word unless it fails.
+/// Runs `command` silently. On failure, the error includes its stderr.
 pub(crate) fn quietly(command: &mut Command) -> Result<(), String> {
     read(command).map(|_| ())
 }
 
-/// Runs `command` and returns what it prints on standard output.
+/// Runs `command` and returns its stdout.
 pub(crate) fn read(command: &mut Command) -> Result<String, String> {
     let shown = show(command);
     let output =
@@ -35,10 +35,10 @@ pub(crate) fn read(command: &mut Command) -> Result<String, String> {
         let said = String::from_utf8_lossy(&output.stderr);
         return Err(format!("`{shown}` failed ({}): {}", output.status, said.trim()));
     }
-    String::from_utf8(output.stdout).map_err(|_| format!("`{shown}` printed bytes that are no text"))
+    String::from_utf8(output.stdout).map_err(|_| format!("the output of `{shown}` is not valid UTF-8"))
 }
 
-/// Whether a program of this name is on the path.
+/// Returns whether `program` is on `PATH`.
 pub(crate) fn exists(program: &str) -> bool {
     std::env::var_os("PATH").is_some_and(|path| std::env::split_paths(&path).any(|folder| folder.join(program).is_file()))
 }
@@ -48,34 +48,33 @@ pub(crate) fn show(command: &Command) -> String {
     words.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
 }
 
-/// Whether this is a machine for CI, where nothing may be skipped.
+/// Returns whether this is a CI run, in which nothing may be skipped.
 pub(crate) fn is_ci() -> bool {
     std::env::var_os("CI").is_some()
 }
 
-/// Whether this may install packages.
 pub(crate) fn is_root() -> bool {
     read(Command::new("id").arg("-u")).is_ok_and(|id| id.trim() == "0")
 }
 
-/// What cargo says of the workspace.
+/// Returns the output of `cargo metadata`.
 pub(crate) fn metadata() -> Result<Value, String> {
     let ask = ["--no-deps", "--format-version", "1"];
     let said = read(cargo("metadata").args(ask).arg("--offline")).or_else(|_| read(cargo("metadata").args(ask)))?;
     serde_json::from_str(&said).map_err(|error| format!("cargo metadata: {error}"))
 }
 
-/// How everything is built but the product for its users.
+/// The cargo profile for all builds except releases.
 pub(crate) const PROFILE: [&str; 2] = ["--profile", "proof"];
 
-/// A program of ours, built in this way.
+/// Returns the path of a workspace binary built with [`PROFILE`].
 pub(crate) fn built(program: &str) -> Result<PathBuf, String> {
     let target = metadata()?["target_directory"].as_str().map(PathBuf::from).ok_or("cargo metadata has no target_directory")?;
     let path = target.join(PROFILE[1]).join(program);
-    if path.is_file() { Ok(path) } else { Err(format!("{} is missing: the tests build it", path.display())) }
+    if path.is_file() { Ok(path) } else { Err(format!("{} is missing: run the tests to build it", path.display())) }
 }
 
-/// The cargo that runs this, in the workspace's folder.
+/// Returns a command for the invoking cargo, set to run in the workspace root.
 pub(crate) fn cargo(command: &str) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.arg(command).current_dir(root());

@@ -1,12 +1,12 @@
-//! What ships is not built as the tests are: they bring crates of their own, with which others have more features, and the known bugs that
-//! the simulator must find. What compiles for them might not for users.
+//! Checks that the release configuration compiles. Test builds differ from it: dev-dependencies enable extra features, and the
+//! simulator's mutants are compiled in.
 
 use crate::shell::{PROFILE, cargo, metadata, read, run};
 use crate::{compiler, lint};
 use std::collections::BTreeSet;
 
-/// Crates that ours use have the same features in both, and ours compile without the known bugs. To compile all that ships once more would
-/// tell no more, and take four times as long.
+/// Checks that direct dependencies have the same features in both builds, and that workspace crates compile without mutants. A
+/// full second build would prove no more and take four times as long.
 pub(crate) fn check() -> Result<(), String> {
     let metadata = metadata()?;
     let packages = metadata["packages"].as_array().ok_or("cargo metadata has no packages")?;
@@ -18,17 +18,18 @@ pub(crate) fn check() -> Result<(), String> {
     let differing = differing(&ships, &tested, &used);
     if !differing.is_empty() {
         return Err(format!(
-            "tests are built with other features of these crates than what ships, so that they do not show that it compiles; name \
-             the features that tests have in the root Cargo.toml, too:\n    {}",
+            "these crates have different features in test and release builds, so the tests do not prove that the release \
+             compiles; enable the tests' features in the root Cargo.toml as well:\n    {}",
             differing.join("\n    ")
         ));
     }
-    // The simulator uses every crate that has known bugs. One job takes no more from the tests than a test would.
+    // The simulator depends on every crate that has mutants. A single job takes no more CPU from the concurrent tests than one
+    // test does.
     let library = ["--package", "sim", "--lib", "--jobs", "1"];
     run(cargo("build").args(PROFILE).args(library).envs(lint::while_building()?).envs([compiler::READS_ONLY]))
 }
 
-/// A line for each crate: its name, its version and its features.
+/// Returns one line per crate, with its name, version and features.
 fn features(selection: &[&str]) -> Result<BTreeSet<String>, String> {
     let tree = read(cargo("tree").args(["--prefix", "none", "--no-dedupe", "--format", "{p} {f}"]).args(selection))?;
     Ok(tree.lines().map(|line| line.trim_end().to_owned()).collect())

@@ -1,24 +1,24 @@
-//! What ran, how long it took, and how it ended.
+//! Runs stages and reports their durations and results.
 
 use std::time::{Duration, Instant};
 
-/// How tests ended.
+/// Test results parsed from libtest output.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub(crate) struct Tally {
     pub(crate) passed: u64,
-    /// Their names.
+    /// Names of the failed tests.
     pub(crate) failed: Vec<String>,
     /// The first lines of each panic that a failed test printed.
     pub(crate) panics: Vec<String>,
-    /// How many more lines belong to the last panic.
+    /// Lines still to capture for the current panic.
     lines_left: usize,
 }
 
-/// So many lines of a panic are repeated at the end, where a log that is cut short still has them.
+/// Number of lines of each panic to repeat in the final summary, where they survive log truncation.
 const PANIC_LINES: usize = 6;
 
 impl Tally {
-    /// Takes in a line that a program of tests printed.
+    /// Parses one line of a test binary's output.
     pub(crate) fn read(&mut self, line: &str) {
         if let Some(counts) = line.strip_prefix("test result: ") {
             let passed = |part: &str| part.strip_suffix(" passed")?.rsplit(' ').next()?.parse::<u64>().ok();
@@ -43,7 +43,7 @@ impl From<()> for Tally {
     }
 }
 
-/// Stages and how they ended.
+/// The results of the stages run so far.
 #[derive(Default)]
 pub(crate) struct Stages(Vec<Stage>);
 
@@ -54,19 +54,19 @@ struct Stage {
 }
 
 impl Stages {
-    /// Runs one more. Whatever becomes of it, the next can be run.
+    /// Runs a stage and records its result. A failure does not prevent later stages.
     pub(crate) fn run<T: Into<Tally>>(&mut self, name: &'static str, stage: impl FnOnce() -> Result<T, String>) {
         let begun = Instant::now();
         let ended = stage().map(Into::into);
         self.0.push(Stage { name, took: begun.elapsed(), ended });
     }
 
-    /// Takes in those that ran at the same time.
+    /// Adds the results of stages that ran concurrently.
     pub(crate) fn append(&mut self, mut beside: Stages) {
         self.0.append(&mut beside.0);
     }
 
-    /// Tells how each ended, and what failed in it; the number of tests last.
+    /// Prints each stage's result and failures, then the test totals.
     pub(crate) fn report(self) -> Result<(), String> {
         let (mut passed, mut failed, mut stages) = (0, 0, Vec::new());
         println!();

@@ -1,6 +1,6 @@
-//! The tests, and everything else that must hold before a change goes in.
+//! The tests and the other pre-merge checks.
 //!
-//! Whatever runs is built once, by Clippy, which checks it on the way.
+//! Everything is compiled once, through Clippy, so the build also lints.
 
 use crate::search::{Effort, search};
 use crate::shell::{PROFILE, cargo, exists, is_ci, is_root, run, show};
@@ -13,22 +13,20 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// Always all packages: a selection has other features, and would be built anew.
+/// Always select the whole workspace: a subset resolves features differently and triggers a rebuild.
 const EVERYTHING: [&str; 2] = ["--workspace", "--tests"];
 
-/// The modules of the tests that need the original servers and clients.
+/// Filter for the tests that need upstream servers and clients.
 const ORIGINALS: &str = "originals::";
 
-/// The module of the tests of which only one may run at a time.
+/// Filter for the tests that must run serially.
 const UNDER_LOAD: &str = "under_load::";
 
 const ALL: &str = "--all";
 
-/// How many tests of a program run at a time.
 const THREADS: &str = "RUST_TEST_THREADS";
 
-/// Every test that needs nothing but Rust and a C compiler, or those with one of these names in theirs; with `--all` everything
-/// that must hold.
+/// Runs the tests that need only Rust and a C compiler, optionally filtered by `names`. With `--all`, runs all pre-merge checks.
 pub(crate) fn test(names: &[String]) -> Result<(), String> {
     install_compiler()?;
     install_network_tools()?;
@@ -36,12 +34,12 @@ pub(crate) fn test(names: &[String]) -> Result<(), String> {
         return all(&Effort::CI).report();
     }
     if let Some(flag) = names.iter().find(|name| name.starts_with('-')) {
-        return Err(format!("test takes {ALL} alone, or parts of tests' names, not {flag}; `cargo test` takes more"));
+        return Err(format!("unexpected option {flag}: expected either {ALL} alone or test name filters; use `cargo test` for other options"));
     }
     let mut stages = Stages::default();
     let mut filter: Vec<&str> = names.iter().map(String::as_str).collect();
     if names.iter().any(|name| name.contains("originals")) {
-        stages.run("fetching the originals", peers::fetch);
+        stages.run("fetch test dependencies", peers::fetch);
     } else {
         filter.extend(["--skip", ORIGINALS]);
     }
@@ -49,62 +47,62 @@ pub(crate) fn test(names: &[String]) -> Result<(), String> {
     let ended = stages.report();
     if names.is_empty() {
         println!(
-            "Left out: the tests beside Go etcd and Java ZooKeeper, lints, what is generated, and the longer searches. \
-             `cargo xtask test {ALL}` runs them, too."
+            "Skipped: tests against Go etcd and Java ZooKeeper, lints, generated code checks and longer simulations. Run \
+             `cargo xtask test {ALL}` to include them."
         );
     }
     ended
 }
 
-/// Everything that must hold. Writes nothing that is tracked. A stage that fails keeps no other from telling what it finds.
+/// Runs all pre-merge checks, continuing after failed stages. Modifies no tracked files.
 pub(crate) fn all(effort: &Effort) -> Stages {
     let mut stages = Stages::default();
     stages.run("format", lint::format);
     stages.run("tidy", tidy::tidy);
     let checked = lint::while_building();
-    // Whenever fetching waits for others the compiler goes on.
+    // Fetch and compile concurrently.
     std::thread::scope(|scope| {
         let originals = scope.spawn(peers::fetch);
-        stages.run("lints, and building the tests", || {
+        stages.run("lint and build tests", || {
             let checked = checked.clone()?;
             run(cargo("test").args(PROFILE).args(["--workspace", "--all-targets", "--no-run"]).envs(checked))
         });
-        stages.run("fetching the originals", || originals.join().unwrap_or_else(|_| Err("it panicked".to_owned())));
+        stages.run("fetch test dependencies", || originals.join().unwrap_or_else(|_| Err("thread panicked".to_owned())));
     });
     let lints: Vec<(&str, &str)> = checked.iter().flatten().map(|(name, value)| (*name, value.as_str())).collect();
     let variables = [&effort.variables[..], &lints].concat();
     std::thread::scope(|scope| {
         let beside = scope.spawn(|| {
-            // If they ran among the others they would keep the places of tests that need not wait.
+            // Run these separately, or they would occupy test threads while waiting for each other.
             let one_by_one = [&variables[..], &[(THREADS, "1")]].concat();
             let mut beside = Stages::default();
             beside.run("tests under load", || cargo_test(&["--workspace", "--test", "processes"], &[UNDER_LOAD], &one_by_one));
-            beside.run("what ships", ships::check);
+            beside.run("release configuration", ships::check);
             beside.run("dependencies", || deny::check(false));
             beside.run("JavaScript and Python lints", script_lint::check);
             beside.run("messages", messages::check);
-            beside.run("the package", dist::check_package);
-            // Whoever embeds the protocols begins with these. No other crate is read for examples (`doctest = false`).
-            beside.run("examples in the docs", || cargo_test(&["--workspace", "--doc"], &[], &lints));
+            beside.run("package installation", dist::check_package);
+            // The protocol crates' examples are the starting point for embedders. All other crates set `doctest = false`.
+            beside.run("doctests", || cargo_test(&["--workspace", "--doc"], &[], &lints));
             beside.run("search", || search(effort));
             beside
         });
         stages.run("tests", || cargo_test(&EVERYTHING, &["--skip", UNDER_LOAD], &variables));
         match beside.join() {
             Ok(beside) => stages.append(beside),
-            Err(_) => stages.run("what runs beside the tests", || Err::<(), _>("it panicked".to_owned())),
+            Err(_) => stages.run("background stages", || Err::<(), _>("thread panicked".to_owned())),
         }
     });
     stages
 }
 
-/// Runs tests, shows what they print, and counts them. `selection` is for cargo, `filter` for the programs that it builds. An error is
-/// whatever kept tests from running.
+/// Runs tests, streams their output and counts the results. `selection` is passed to cargo and `filter` to the test binaries.
+/// Returns an error only if the tests could not run.
 pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str, &str)]) -> Result<Tally, String> {
     let mut command = cargo("test");
     command.args(PROFILE).arg("--no-fail-fast").args(selection).arg("--").args(filter);
     if std::env::var_os(THREADS).is_none() {
-        // Many wait for servers.
+        // Oversubscribe, because many tests wait for servers.
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         command.env(THREADS, (cores + 2).to_string());
     }
@@ -113,7 +111,7 @@ pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str
     eprintln!("xtask: {shown}");
     let cannot = |error| format!("cannot run `{shown}`: {error}");
     let mut child = command.stdout(Stdio::piped()).spawn().map_err(cannot)?;
-    let output = BufReader::new(child.stdout.take().expect("it is piped"));
+    let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
     let (tell, lines) = mpsc::channel();
     std::thread::spawn(move || output.split(b'\n').map_while(Result::ok).try_for_each(|line| tell.send(line)));
     let (mut tally, mut failures) = (Tally::default(), String::new());
@@ -122,7 +120,7 @@ pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str
             Ok(line) => {
                 let line = String::from_utf8_lossy(&line) + "\n";
                 tally.read(line.trim_end());
-                // What failed tests printed stays together, whatever else runs meanwhile.
+                // Buffer the output of failed tests, so that concurrent stages do not interleave with it.
                 if line == "failures:\n" || !failures.is_empty() {
                     failures += &line;
                 } else {
@@ -132,7 +130,7 @@ pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str
                     print!("{}", std::mem::take(&mut failures));
                 }
             }
-            // What a failed test left behind may hold the pipe open for ever.
+            // A process leaked by a failed test may hold the pipe open forever.
             Err(mpsc::RecvTimeoutError::Timeout) => {
                 if let Some(status) = child.try_wait().map_err(cannot)? {
                     break status;
@@ -143,7 +141,7 @@ pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str
     };
     print!("{failures}");
     match (status.success(), tally.passed, tally.failed.len()) {
-        (true, 0, 0) => Err(format!("`{shown}` ran no test")),
+        (true, 0, 0) => Err(format!("`{shown}` ran no tests")),
         (false, _, 0) => Err(format!("`{shown}` failed ({status})")),
         _ => Ok(tally),
     }
@@ -162,7 +160,7 @@ fn install_compiler() -> Result<(), String> {
     install(&["gcc", "libc6-dev", "make", "perl"])
 }
 
-/// Tests with one network namespace per member need these tools. Outside CI, they are skipped without them.
+/// Tests with one network namespace per member need these tools. Outside CI, those tests are skipped if a tool is missing.
 fn install_network_tools() -> Result<(), String> {
     let is_installed = |tool: &str| exists(tool) || ["/usr/sbin", "/sbin"].iter().any(|sbin| Path::new(sbin).join(tool).exists());
     let tools = [("ip", "iproute2"), ("nsenter", "util-linux"), ("mount", "mount")];

@@ -1,5 +1,4 @@
-//! What the compiler does not check: which crate may lead to which, that files are as STYLE.md wants them, and
-//! that links lead somewhere.
+//! Repository checks beyond the compiler's: crate dependencies, the file conventions of STYLE.md, and broken links.
 
 mod cycles;
 mod files;
@@ -7,7 +6,7 @@ mod layers;
 mod links;
 mod reference;
 
-/// Checks everything, and lists everything that is wrong.
+/// Runs all checks and reports every violation.
 pub(crate) fn tidy() -> Result<(), String> {
     let mut wrong = Vec::new();
     layers::check(&mut wrong)?;
@@ -16,7 +15,7 @@ pub(crate) fn tidy() -> Result<(), String> {
     links::check(&mut wrong)?;
     reference::check(&mut wrong)?;
     if wrong.is_empty() {
-        println!("tidy: nothing to complain of");
+        println!("tidy: no problems found");
         return Ok(());
     }
     Err(format!("tidy:\n  {}", wrong.join("\n  ")))

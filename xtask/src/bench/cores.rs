@@ -1,7 +1,7 @@
-//! Reads of one server alone, on one core and on more: `docs/bench-cores.md`.
+//! Measures how a single server's read throughput scales with cores, for `docs/bench-cores.md`.
 //!
-//! The server is pinned to the first cores and has a thread for each. The load generators have the other cores, or share the
-//! server's. What the server's own thread does, no other can: its share of the processor time is the serial part of Amdahl's law.
+//! The server is pinned to the first cores, with one thread per core. The load generators use the remaining cores or share the
+//! server's. The main thread's work cannot be parallelized, so its share of CPU time is the serial fraction in Amdahl's law.
 
 mod replay;
 mod socket;
@@ -19,9 +19,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const ROUNDS: usize = 5;
-/// How long a round reads.
 const SPAN: Duration = Duration::from_secs(3);
-/// So many connections for each thread that serves clients.
+/// Connections per client-serving thread.
 const CONNECTIONS: usize = 4;
 
 const HEAD: &str = "# Multi-core scaling\n\n\
@@ -52,18 +51,18 @@ enum Product {
     ZooKeeper,
 }
 
-/// A row of a table.
+/// The CPU placement for one table row.
 #[derive(Clone, Copy)]
 struct Placement {
     servers: usize,
-    /// Of each server.
+    /// Cores per server.
     cores: usize,
     threads: usize,
     /// Whether the generators run on the server's cores.
     is_shared: bool,
 }
 
-/// A server that ends when this is dropped.
+/// A server process that is killed on drop.
 struct Server(Child);
 
 impl Drop for Server {
@@ -72,21 +71,21 @@ impl Drop for Server {
     }
 }
 
-/// What was measured in one round.
+/// The results of one round.
 #[derive(Clone)]
 struct Round {
     requests: f64,
-    /// Requests a second.
+    /// Requests per second.
     rate: f64,
     server: ThreadUsage,
     generator_nanoseconds: f64,
 }
 
-/// What the threads of a server have used.
+/// CPU time and voluntary context switches, summed over a server's threads.
 #[derive(Clone, Default)]
 struct ThreadUsage {
     nanoseconds: f64,
-    /// Of all threads that do not have `-clients-` in their name.
+    /// CPU time of the threads without `-clients-` in their name.
     serial_nanoseconds: f64,
     sleeps: f64,
 }
@@ -164,7 +163,7 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, al
         let open =
             |number| ReplayedConnection::open(product, connect(&address, tls.clone())?, &format!("quorate-bench-{number}"));
         let free = if is_shared { own } else { cores..all };
-        // The server deals connections to its threads in turn, too.
+        // Assign round-robin, as the server does with its threads.
         let mut shares: Vec<_> = free.clone().take(CONNECTIONS * serving).map(|_| Vec::new()).collect();
         for number in 0..CONNECTIONS * serving {
             shares[number % free.len()].push(open(number)?);
@@ -175,7 +174,7 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, al
     let (before, begun) = (usage(&servers)?, Instant::now());
     let generated: std::io::Result<Vec<_>> = std::thread::scope(|scope| {
         let generators: Vec<_> = loads.iter_mut().map(|(share, free)| scope.spawn(|| generate(share, free))).collect();
-        generators.into_iter().map(|generator| generator.join().expect("a generator does not panic")).collect()
+        generators.into_iter().map(|generator| generator.join().expect("generator panicked")).collect()
     });
     let (seconds, after) = (begun.elapsed().as_secs_f64(), usage(&servers)?);
     drop(servers);
@@ -189,17 +188,17 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, al
     Ok(Round { requests, rate: requests / seconds, server, generator_nanoseconds })
 }
 
-/// Pins this thread and reads on it. Returns the number of answers, and how long the thread has run.
+/// Pins the current thread and generates load. Returns the response count and the thread's CPU time in nanoseconds.
 fn generate(connections: &mut [ReplayedConnection], cores: &Range<usize>) -> std::io::Result<(f64, f64)> {
     let this = fs::canonicalize("/proc/thread-self")?;
     let id = this.file_name().unwrap_or_default();
     if !Command::new("taskset").args(["--pid", "--cpu-list", &cpu_list(cores)]).arg(id).output()?.status.success() {
-        return Err(std::io::Error::other(format!("taskset cannot pin a thread to the cores {}", cpu_list(cores))));
+        return Err(std::io::Error::other(format!("taskset failed to pin a thread to cores {}", cpu_list(cores))));
     }
     Ok((replay(connections, SPAN)? as f64, nanoseconds(&this)?))
 }
 
-/// Starts a server, and gives its address.
+/// Starts a server and returns it with its client address.
 fn start(
     program: &Path,
     product: Product,
@@ -238,7 +237,7 @@ fn start(
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    // It listens a moment before it serves.
+    // The server starts listening shortly before it can serve.
     std::thread::sleep(Duration::from_millis(300));
     Ok((server, client.to_string()))
 }
@@ -263,12 +262,12 @@ fn usage(servers: &[Server]) -> std::io::Result<ThreadUsage> {
     Ok(usage)
 }
 
-/// How long the thread with this folder in `/proc` has run.
+/// Returns a thread's CPU time, given its `/proc` directory.
 fn nanoseconds(thread: &Path) -> std::io::Result<f64> {
     first_number(Some(&fs::read_to_string(thread.join("schedstat"))?))
 }
 
 fn first_number(text: Option<&str>) -> std::io::Result<f64> {
     let number = text.and_then(|text| text.split_whitespace().next()?.parse().ok());
-    number.ok_or_else(|| std::io::Error::other("/proc does not say what a thread has used"))
+    number.ok_or_else(|| std::io::Error::other("cannot parse thread statistics from /proc"))
 }

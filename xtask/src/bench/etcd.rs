@@ -1,4 +1,4 @@
-//! What is compared with Go etcd.
+//! Workloads and metrics for the comparison with Go etcd.
 
 use super::page::Page;
 use super::{Better, Figure, Load, ROUNDS, load};
@@ -9,7 +9,7 @@ const FIGURES: [Figure; 6] = [
     Figure { what: "p99, ms", pointer: "/latency_ms/p99", better: Better::Lower },
     Figure { what: "server CPU per request, µs", pointer: "/server_cpu_us_per_request", better: Better::Lower },
     Figure { what: "max server memory, MB", pointer: "/server_memory", better: Better::Lower },
-    // Beside the servers' own, this is what their throughput has to share the processors with.
+    // The load generator competes with the servers for CPU, which limits throughput.
     Figure { what: "load generator CPU per request, µs", pointer: "/client_cpu_us_per_request", better: Better::Lower },
 ];
 
@@ -56,7 +56,8 @@ const START: [Figure; 3] = [
     Figure { what: "memory after startup, MB", pointer: "/server_memory", better: Better::Lower },
 ];
 
-/// A client has one request under way. The puts of 100 clients come first, because the picture and the table say what is held after them.
+/// Each client has one request in flight. The 100-client put comes first, because the chart and the table report memory use after
+/// it.
 const LOADS: [Load; 21] = [
     load("put, 100 clients, 100,000 keys", "put --clients 100 --total 100000", &FIGURES, ROUNDS),
     load("put, 1000 clients", "put --clients 1000 --total 60000", &FIGURES, ROUNDS),
@@ -86,7 +87,7 @@ const LOADS: [Load; 21] = [
     load("put, one client, with one concurrent 100 MB list", "lists --clients 1 --lists 1 --total 4000", &LISTS, ROUNDS),
 ];
 
-/// Where figures stand among them.
+/// Indexes into `METRICS`.
 const CPU: usize = 3;
 const MEMORY: usize = 4;
 

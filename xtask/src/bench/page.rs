@@ -1,22 +1,21 @@
-//! The page in `docs/`: a table for each load.
+//! Renders a benchmark page for `docs/`, with one table per workload.
 
 use super::{Compared, Load, picture};
 use std::fmt::Write as _;
 
-/// A page, and what is measured for it.
+/// A benchmark page and its workloads.
 pub(super) struct Page {
-    /// As after `quorate bench`, and in the names of the files.
+    /// The `quorate bench` subcommand, also used in file names.
     pub(super) name: &'static str,
-    /// What `--peer` calls the original.
+    /// The `--peer` value that selects the original.
     pub(super) peer: &'static str,
-    /// What readers call it.
+    /// Display name of the original.
     pub(super) original: &'static str,
-    /// What all loads are run with.
+    /// Arguments passed to every workload.
     pub(super) more: &'static [&'static str],
     pub(super) loads: &'static [Load],
-    /// How the page begins.
     pub(super) head: &'static str,
-    /// What is drawn: load, figure, and what it is called.
+    /// Chart entries: workload index, metric index and unit label.
     pub(super) bars: &'static [(usize, usize, &'static str)],
 }
 
@@ -26,7 +25,7 @@ impl Page {
         for compared in compared {
             let load = compared.load;
             write!(text, "\n## {}\n\n| | {} | Quorate | ratio | per round |\n", load.title, self.original)
-                .expect("a string takes everything");
+                .expect("writing to a String cannot fail");
             text.push_str("|---|---:|---:|---:|---|\n");
             for (index, figure) in load.figures.iter().enumerate() {
                 let (theirs, ours) = (round(compared.theirs(index)), round(compared.ours(index)));
@@ -34,12 +33,12 @@ impl Page {
                 let each = compared.rounds.iter().map(|round| self::ratio(round.ratio(index, figure.better)));
                 let each = each.collect::<Vec<_>>().join(", ");
                 writeln!(text, "| {} | {theirs} | {ours} | {ratio} x | {each} |", figure.what)
-                    .expect("a string takes everything");
+                    .expect("writing to a String cannot fail");
             }
         }
         let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
         write!(text, "\nA ratio above 1 favors Quorate. Results are medians of the rounds, measured on {cores} cores.\n")
-            .expect("a string takes everything");
+            .expect("writing to a String cannot fail");
         text
     }
 

@@ -1,8 +1,8 @@
-//! Two bars for each figure, the original's and ours, as SVG.
+//! Renders an SVG bar chart that compares the original with Quorate.
 
 use std::fmt::Write as _;
 
-/// Two figures that are compared.
+/// One metric's value for both implementations.
 pub(super) struct Pair {
     pub(super) title: String,
     pub(super) theirs: f64,
@@ -13,10 +13,10 @@ const WIDTH: f64 = 720.0;
 const BAR: f64 = 18.0;
 const PAIR: f64 = 78.0;
 const LEFT: f64 = 90.0;
-/// Room for the number behind the longest bar.
+/// Margin for the value label after the longest bar.
 const RIGHT: f64 = 80.0;
 
-/// Each pair has a scale of its own: what counts is how the two relate.
+/// Each pair is scaled independently, since only its ratio matters.
 pub(super) fn draw(original: &str, pairs: &[Pair]) -> String {
     let height = PAIR * pairs.len() as f64 + 16.0;
     let mut svg = format!(
@@ -33,7 +33,7 @@ pub(super) fn draw(original: &str, pairs: &[Pair]) -> String {
             let width = value * scale;
             text(&mut svg, 8.0, y + 14.0, "#59636e", name);
             writeln!(svg, "<rect x=\"{LEFT}\" y=\"{y}\" width=\"{width:.1}\" height=\"{BAR}\" fill=\"{colour}\"/>")
-                .expect("a string takes everything");
+                .expect("writing to a String cannot fail");
             text(&mut svg, LEFT + width + 6.0, y + 14.0, "#1f2328", &super::page::round(value));
         }
     }
@@ -43,7 +43,7 @@ pub(super) fn draw(original: &str, pairs: &[Pair]) -> String {
 
 fn text(svg: &mut String, x: f64, y: f64, colour: &str, text: &str) {
     let text = text.replace('&', "&amp;").replace('<', "&lt;");
-    writeln!(svg, "<text x=\"{x:.1}\" y=\"{y:.1}\" fill=\"{colour}\">{text}</text>").expect("a string takes everything");
+    writeln!(svg, "<text x=\"{x:.1}\" y=\"{y:.1}\" fill=\"{colour}\">{text}</text>").expect("writing to a String cannot fail");
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What is compared with Java ZooKeeper.
+//! Workloads and metrics for the comparison with Java ZooKeeper.
 
 use super::page::Page;
 use super::{Better, Figure, Load, ROUNDS, load};
@@ -11,7 +11,7 @@ const FIGURES: [Figure; 5] = [
     Figure { what: "max server memory, MB", pointer: "/server_memory", better: Better::Lower },
 ];
 
-/// 100 clients with ten requests under way each, as ZooKeeper's own figures are usually made; unless the title says otherwise.
+/// Unless the title says otherwise, 100 clients with ten requests in flight each, as is usual in ZooKeeper benchmarks.
 const LOADS: [Load; 9] = [
     load("setData, 100 clients", "set --total 500000", &FIGURES, ROUNDS),
     load("getData, 100 clients", "get --total 1500000", &FIGURES, ROUNDS),
@@ -24,7 +24,7 @@ const LOADS: [Load; 9] = [
     load("create, one request in flight per client, TLS", "create --window 1 --total 100000 --tls", &FIGURES, ROUNDS),
 ];
 
-/// Where figures stand among them.
+/// Indexes into `METRICS`.
 const CPU: usize = 3;
 const MEMORY: usize = 4;
 const CPU_UNIT: &str = "µs of CPU per request";

@@ -1,4 +1,4 @@
-//! The archive, which is for every distribution.
+//! The distribution-independent tarball.
 
 use super::{Release, copy, empty_folder, folder, papers};
 use crate::shell::run;
@@ -7,10 +7,10 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The names of the originals, under which the binary does what they do.
+/// Symlink names under which the binary acts as the corresponding etcd or ZooKeeper tool.
 const LINKS: [&str; 6] = ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh"];
 
-/// What people read, with all that it leads to, and settings to begin with.
+/// The documentation, every file that it links to, and example configurations.
 const PAGES: [&str; 10] = [
     "LICENSE",
     "README.md",
@@ -24,7 +24,7 @@ const PAGES: [&str; 10] = [
     "packaging/settings",
 ];
 
-/// Puts everything into the one folder that the archive has, but what is known of the libraries.
+/// Stages the archive's contents, except for third-party licenses and the SBOM.
 pub(super) fn lay_out(release: &Release, binary: &Path) -> Result<PathBuf, String> {
     let content = empty_folder("archive")?.join(release.archive());
     super::make_folder(&content)?;
@@ -38,7 +38,7 @@ pub(super) fn lay_out(release: &Release, binary: &Path) -> Result<PathBuf, Strin
     Ok(content)
 }
 
-/// The units, for a binary in `place`.
+/// Writes the systemd units for a binary installed in `bin_dir`.
 pub(super) fn units(release: &Release, content: &Path, place: &str) -> Result<(), String> {
     let (from, to) = (release.tree.join("packaging/systemd"), content.join("systemd"));
     super::make_folder(&to)?;
@@ -49,9 +49,9 @@ pub(super) fn units(release: &Release, content: &Path, place: &str) -> Result<()
     Ok(())
 }
 
-/// Writes the archive: in the order of names, nobody's, and as old as the commit.
+/// Writes a reproducible archive: sorted by name, owned by root, with the commit's timestamp.
 pub(super) fn pack(release: &Release, content: &Path) -> Result<(), String> {
-    let parent = content.parent().ok_or("the root folder is no archive")?;
+    let parent = content.parent().ok_or("cannot archive the root directory")?;
     let archive = folder().join(format!("{}.tar.gz", release.archive()));
     let mut tar = Command::new("tar");
     tar.args(["--create", "--sort=name", "--format=ustar", "--owner=root:0", "--group=root:0", "--mode=u+rw,go=rX"]);

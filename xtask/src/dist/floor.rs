@@ -1,30 +1,30 @@
-//! The oldest C library on which the released binary runs.
+//! The minimum glibc version of the released binary.
 
 use crate::shell::read;
 use std::path::Path;
 use std::process::Command;
 
-/// That of 2012: Debian 8, Ubuntu 14.04, RHEL 7, and everything since.
+/// Released in 2012. Covers Debian 8, Ubuntu 14.04, RHEL 7 and later.
 pub(super) const GLIBC: &str = "2.17";
 
-/// Fails if the binary asks for something newer.
+/// Fails if the binary requires a newer glibc.
 pub(super) fn check(binary: &Path) -> Result<(), String> {
     let needed = needed(binary)?;
     if number(&needed) > number(GLIBC) {
-        return Err(format!("{} needs glibc {needed}, not {GLIBC}", binary.display()));
+        return Err(format!("{} requires glibc {needed}, but must run on {GLIBC}", binary.display()));
     }
-    eprintln!("xtask: it needs glibc {needed}");
+    eprintln!("xtask: the binary requires glibc {needed}");
     Ok(())
 }
 
-/// The oldest one on which a binary runs.
+/// Returns the minimum glibc version that `binary` requires.
 pub(super) fn needed(binary: &Path) -> Result<String, String> {
     let table = read(Command::new("readelf").args(["--version-info", "--wide"]).arg(binary).env("LC_ALL", "C"))?;
-    let (major, minor) = newest(&table).ok_or_else(|| format!("{} asks for no version of glibc", binary.display()))?;
+    let (major, minor) = newest(&table).ok_or_else(|| format!("{} references no glibc version", binary.display()))?;
     Ok(format!("{major}.{minor}"))
 }
 
-/// The newest `GLIBC_x.y` that is named there.
+/// Returns the highest `GLIBC_x.y` version in readelf's output.
 fn newest(table: &str) -> Option<(u32, u32)> {
     table.split_whitespace().filter_map(|word| number(word.strip_prefix("GLIBC_")?)).max()
 }

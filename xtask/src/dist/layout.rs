@@ -1,21 +1,21 @@
-//! Puts the code that an idle member has run into one place of the binary.
+//! Generates a linker script that groups the functions an idle member executes.
 //!
-//! Linux maps a file's pages 64 KiB at a time. Functions that lie scattered make half of the binary resident, although they are a small part of it.
+//! Linux maps file pages 64 KiB at a time. If scattered, this small set of functions makes half of the binary resident.
 //!
-//! This relies on Rust's legacy symbol names (`_ZN…`) for all but its own library. With v0 names (`_R…`) the script would gain nothing.
+//! This relies on legacy symbol mangling (`_ZN…`) for everything except the standard library. With v0 mangling (`_R…`) the script
+//! would have no benefit.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-/// How a script begins.
 pub(super) const SCRIPT_HEAD: &str = "SECTIONS { .text.idle : {\n";
 
-/// How the names of the functions begin that no profile counts: those of Rust's own library, and of the allocator.
+/// Symbol prefixes of uninstrumented functions: the standard library and the allocator.
 const UNCOUNTED: [&str; 3] = ["_R", "mi_", "_mi_"];
-/// The part of Rust's library that prints backtraces. It goes first, so that it does not lie among the rest.
+/// The standard library's backtrace code. Placed first, so that it is not interleaved with the rest.
 const BACKTRACES: &str = "*(.text._R*gimli* .text._R*addr2line* .text._R*backtrace_rs* .text._R*miniz_oxide*)\n";
-/// How the names of all `drop_in_place` begin.
+/// Symbol prefix of every `drop_in_place`.
 const DROP: &str = "_ZN4core3ptr";
 
 /// A function in a listing of `llvm-profdata`.
@@ -25,18 +25,19 @@ struct ProfiledFunction<'a> {
     shape: &'a str,
 }
 
-/// Where the linker script is that belongs to a profile.
+/// Returns the path of the linker script that accompanies `profile`.
 pub(super) fn beside(profile: &Path) -> PathBuf {
     profile.with_extension("ld")
 }
 
-/// A linker script, from `llvm-profdata show --all-functions` of the functions that `ran` and of `all`. `None` if it lists none.
+/// Builds a linker script from the `llvm-profdata show --all-functions` listings of the `executed` functions and of `all`
+/// functions. Returns `None` if no function matches.
 pub(super) fn script(ran: &str, all: &str) -> Option<String> {
     let ran: BTreeSet<_> = functions(ran).map(|function| function.family()).collect();
     let wanted = functions(all).filter(|function| ran.contains(&function.family()));
     let symbols: BTreeSet<&str> = wanted.map(|function| function.symbol).collect();
     let mut script = format!("{SCRIPT_HEAD}{BACKTRACES}*(\n");
-    // Each function has a section, whose name says whether it is hot. Link-time optimization may add a number to it.
+    // Each function has a section whose name indicates its hotness. LTO may append a number.
     for symbol in symbols.iter().chain(&UNCOUNTED) {
         let _ = writeln!(script, ".text.{symbol}* .text.hot.{symbol}* .text.unlikely.{symbol}*");
     }
@@ -45,14 +46,15 @@ pub(super) fn script(ran: &str, all: &str) -> Option<String> {
 
 fn functions(listing: &str) -> impl Iterator<Item = ProfiledFunction<'_>> {
     listing.lines().zip(listing.lines().skip(1)).filter_map(|(name, next)| {
-        // A private function has its crate before its name.
+        // Private functions are prefixed with their crate.
         let symbol = name.trim().strip_suffix(':')?.rsplit(';').next()?;
         Some(ProfiledFunction { symbol, shape: next.trim().strip_prefix("Hash: ")? })
     })
 }
 
 impl<'a> ProfiledFunction<'a> {
-    /// What the instances of a generic function share if they may be equal. LLVM merges those, and keeps the name of any one.
+    /// Returns a key shared by potentially identical instances of a generic function. LLVM merges those and keeps an arbitrary
+    /// one's name.
     fn family(&self) -> (&'a str, &'a str) {
         let without_hash = self.symbol.rsplit_once("17h").map_or(self.symbol, |(name, _)| name);
         (if self.symbol.starts_with(DROP) { DROP } else { without_hash }, self.shape)

@@ -1,4 +1,4 @@
-//! The package for Debian and its like, made by debhelper, which also writes what starts and stops units.
+//! Builds the Debian package with debhelper, which also generates the scripts that start and stop the systemd units.
 
 use super::{Release, archive, copy, empty_folder, floor, folder};
 use crate::shell::{exists, is_ci, is_root, read, root, run};
@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Packs what is in the archive's folder, and puts the package beside the archive.
+/// Packages the staged archive contents and places the result next to the archive.
 pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Result<PathBuf, String> {
     install_tools()?;
     let source = empty_folder("package")?.join("quorate");
@@ -17,7 +17,7 @@ pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Resu
         copy(&source.join(format!("systemd/{name}.service")), &source.join(format!("debian/quorate.{name}.service")))?;
     }
     let date = read(Command::new("date").args(["--utc", "--rfc-email", &format!("--date=@{}", release.time)]))?;
-    // Who made the commit that is packed answers for it.
+    // Use the committer of the release commit as the maintainer.
     let committer = read(Command::new("git").args(["log", "-1", "--format=%cn <%ce>", &release.commit]).current_dir(root()))?;
     let maintainer = committer.trim();
     let control = fs::read_to_string(source.join("debian/control")).map_err(|error| format!("cannot read control: {error}"))?;
@@ -26,7 +26,7 @@ pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Resu
     let control = control.replacen("\nDepends: ", &library, 1);
     fs::write(source.join("debian/control"), control).map_err(|error| format!("cannot write control: {error}"))?;
     let changes = format!(
-        "quorate ({}) unstable; urgency=medium\n\n  * CHANGELOG.md tells what is new.\n\n -- {maintainer}  {}\n",
+        "quorate ({}) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- {maintainer}  {}\n",
         release.version,
         date.trim()
     );
@@ -41,13 +41,13 @@ pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Resu
     Ok(package)
 }
 
-/// debhelper is installed where CI runs. Others are told.
+/// Installs debhelper in CI. Elsewhere, fails with instructions if it is missing.
 fn install_tools() -> Result<(), String> {
     if exists("dh") && exists("dpkg-buildpackage") {
         return Ok(());
     }
     if !(is_ci() && is_root() && exists("apt-get")) {
-        return Err("the package is made by Debian's own tools (packages debhelper and dpkg-dev)".to_owned());
+        return Err("cannot build the Debian package: install debhelper and dpkg-dev".to_owned());
     }
     let packages = ["debhelper", "dpkg-dev"];
     run(Command::new("apt-get").args(["-qq", "update"]))?;

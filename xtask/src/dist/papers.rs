@@ -1,4 +1,4 @@
-//! What lies beside the binary: manual pages, completions, and whose work is built in.
+//! Files shipped with the binary: man pages, shell completions, third-party licenses and the SBOM.
 
 use super::{Release, make_folder, tools};
 use crate::shell::{cargo, quietly, read, run};
@@ -6,10 +6,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// Each shell's file, by the name under which it looks for one.
+/// Each shell and the completion file name that it expects.
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "quorate"), ("zsh", "_quorate"), ("fish", "quorate.fish")];
 
-/// What the binary says of itself.
+/// Runs the binary to generate man pages and shell completions.
 pub(super) fn of_binary(content: &Path) -> Result<(), String> {
     let quorate = content.join("quorate");
     make_folder(&content.join("man"))?;
@@ -24,12 +24,12 @@ pub(super) fn of_binary(content: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// The libraries that are built in: their licenses as text, and a list for programs.
+/// Writes the license texts and the CycloneDX SBOM of the linked libraries.
 pub(super) fn of_libraries(release: &Release, content: &Path) -> Result<(), String> {
-    // It looks at the crates of all platforms, and the build has fetched only those of this one.
+    // cargo-about inspects the crates of all platforms, but the build fetched only the host's.
     run(cargo("fetch").arg("--locked").current_dir(&release.tree))?;
     let mut about = Command::new(tools::ABOUT.path()?);
-    // Without a network only the crates' own files are read, so the same commit gives the same text.
+    // Offline, only the crates' own files are read, so the output is reproducible.
     about.args(["generate", "--fail", "--frozen", "--manifest-path", "crates/quorate/Cargo.toml"]);
     about
         .args(["--target", &super::product::target(), "--config", "packaging/licenses.toml", "--output-file"])
@@ -40,7 +40,7 @@ pub(super) fn of_libraries(release: &Release, content: &Path) -> Result<(), Stri
     list.args(["cyclonedx", "--manifest-path", "crates/quorate/Cargo.toml", "--format", "json", "--no-build-deps"]);
     list.args(["--spec-version", "1.5", "--target", &super::product::target(), "--override-filename", "list"]);
     run(list.env("SOURCE_DATE_EPOCH", &release.time).current_dir(&release.tree))?;
-    // It writes beside each manifest, and where that is.
+    // cargo-cyclonedx writes next to each manifest and embeds the source path.
     let made = release.tree.join("crates/quorate/list.json");
     let text = fs::read_to_string(&made).map_err(|error| format!("cannot read {}: {error}", made.display()))?;
     let place = release.tree.display().to_string();

@@ -1,4 +1,4 @@
-//! The binary that is released: optimized as a whole and by a profile, for old C libraries, without a trace of the machine that built it.
+//! Builds the release binary: with LTO and PGO, linked against an old glibc, and free of build host paths.
 
 use super::{Release, floor, layout, tools};
 use crate::shell::{cargo, quietly, run};
@@ -6,27 +6,28 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Rust's name of what it is built for.
+/// Returns the target triple.
 pub(super) fn target() -> String {
     format!("{}-unknown-linux-gnu", env::consts::ARCH)
 }
 
-/// Value profiling (the targets of indirect calls) does not work with the counters in a file that `training` uses. Both builds must agree on this.
+/// Value profiling (indirect call targets) does not work with the file-backed counters that `training` uses. Both builds must
+/// disable it.
 const NO_VALUE_PROFILE: &str = "-Cllvm-args=-disable-vp";
 
-/// Builds it with a `profile` of the same source, and says where it is.
+/// Builds the binary with a `profile` of the same source and returns its path.
 pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String> {
     let mut path = vec![tools::zig()?];
     path.extend(env::var_os("PATH").iter().flat_map(env::split_paths));
     let mut build = cargo("zigbuild");
     build.args(["--target", &format!("{}.{}", target(), floor::GLIBC)]);
-    // Cargo's default. cargo-zigbuild turns it off, which would give the symbols other names than in the instrumented build.
+    // Restore cargo's default. cargo-zigbuild disables it, which would make symbol names differ from the instrumented build's.
     build.args(["--config", "target-applies-to-host=true"]);
     build.env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
     // Zig turns this off, but OpenSSL needs it for the AVX-512 functions that it selects at run time.
     build.env("CFLAGS_x86_64_unknown_linux_gnu", "-mevex512");
     let profile_use = format!("-Cprofile-use={}", profile.display());
-    // The profile puts code into `.text.hot.*` and `.text.unlikely.*`. Sorted by name, the hot code lies together.
+    // PGO places code in `.text.hot.*` and `.text.unlikely.*`. Sorting sections by name groups the hot code.
     let sorted = "-Clink-arg=-Wl,--sort-section=name";
     let script = format!("-Clink-arg=-Wl,-T,{}", layout::beside(profile).display());
     let product = compile(build, release, &[&profile_use, NO_VALUE_PROFILE, sorted, &script], "build")?;
@@ -34,16 +35,16 @@ pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String
     Ok(product)
 }
 
-/// The compiler ignores without a word a profile whose symbols have other names. A crate's id is in all of its names, and changes with
-/// Rust, the settings and the ids of its dependencies. So one crate near the top stands for all.
+/// Checks that the profile matches the build, because rustc silently ignores mismatched symbols. A crate's id is part of all its
+/// symbols and depends on the Rust version, the settings and its dependencies' ids, so checking one high-level crate is enough.
 fn check_fit(profile: &Path, libraries: &Path) -> Result<(), String> {
     let script = r#"id=$(grep -ao 'etcd_server\.[0-9a-f]*-cgu' "$1" | head -1); test -n "$id" && grep -qaF "$id" "$2"/libetcd_server-*.rlib"#;
     quietly(Command::new("sh").args(["-c", script, "sh"]).arg(profile).arg(libraries).env("LC_ALL", "C")).map_err(|_| {
-        format!("{} does not fit this build; expected a profile made with the same Rust and settings", profile.display())
+        format!("{} does not match this build; expected a profile made with the same Rust version and settings", profile.display())
     })
 }
 
-/// Builds the binary that counts how often each part of its code runs. Zig cannot link it, and need not: it runs only on this machine.
+/// Builds the instrumented binary. Zig cannot link it, which is fine because it runs only on the build host.
 pub(super) fn instrumented(release: &Release) -> Result<PathBuf, String> {
     let mut build = cargo("build");
     build.args(["--target", &target()]);
@@ -51,7 +52,8 @@ pub(super) fn instrumented(release: &Release) -> Result<PathBuf, String> {
     compile(build, release, &["-Cprofile-generate", "-Cllvm-args=-runtime-counter-relocation", NO_VALUE_PROFILE], "instrumented")
 }
 
-/// Compiles with the settings of a release. Both builds must share them: they go into symbol names, by which a profile finds its functions.
+/// Compiles with the release settings. Both builds must use the same ones, because they affect the symbol names that key the
+/// profile.
 fn compile(mut build: Command, release: &Release, flags: &[&str], folder: &str) -> Result<PathBuf, String> {
     let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cargo")));
     let home = home.ok_or("neither CARGO_HOME nor HOME is set")?;
@@ -59,12 +61,12 @@ fn compile(mut build: Command, release: &Release, flags: &[&str], folder: &str) 
     let remapped = traces.iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
     let flags: Vec<String> = remapped.chain(flags.iter().map(ToString::to_string)).collect();
     build.current_dir(&release.tree).args(["--release", "--locked", "--package", "quorate"]);
-    // Tests have the compiler called by another program.
+    // Remove the Clippy wrapper that test builds set.
     build.env_remove("RUSTC_WORKSPACE_WRAPPER");
     build.env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1").env("CARGO_PROFILE_RELEASE_LTO", "fat");
-    // The allocator notes when it was compiled.
+    // The allocator embeds its build time.
     build.env("SOURCE_DATE_EPOCH", &release.time);
-    // `quorate --version --verbose` says it.
+    // `quorate --version --verbose` prints the commit.
     build.env("CARGO_PROFILE_RELEASE_STRIP", "symbols").env("QUORATE_COMMIT", &release.commit);
     let folder = super::workshop().join(folder);
     run(build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")).env("CARGO_TARGET_DIR", &folder))?;

@@ -1,5 +1,5 @@
-//! Other people's tools that a release needs, fetched into `target/tools`. Their versions are fixed, because their output is released.
-//! `llvm-profdata` is not fetched: it has to match Rust's LLVM.
+//! Third-party release tools, installed in `target/tools`. Versions are pinned because their output is released. `llvm-profdata`
+//! is not installed here, since it must match rustc's LLVM.
 
 use crate::shell::{quietly, read, root, run};
 use std::path::{Path, PathBuf};
@@ -12,16 +12,16 @@ pub(super) struct Tool {
     features: &'static str,
 }
 
-/// Collects the licenses of the libraries that are built in.
+/// Collects the licenses of the linked libraries.
 pub(super) const ABOUT: Tool = Tool { name: "cargo-about", version: "0.9.3", features: "cli" };
-/// Lists them in CycloneDX, which scanners read.
+/// Generates a CycloneDX SBOM for scanners.
 pub(super) const CYCLONEDX: Tool = Tool { name: "cargo-cyclonedx", version: "0.5.10", features: "" };
 
-/// A linker for old C libraries, and what has cargo use it. Both come from PyPI, as programs.
+/// Zig, used to link against an old glibc, and its cargo integration. Both are prebuilt binaries from PyPI.
 const ZIG: [&str; 2] = ["cargo-zigbuild==0.24.1", "ziglang==0.15.2"];
 
 impl Tool {
-    /// Where it is, built if need be.
+    /// Returns the tool's path, building it first if necessary.
     pub(super) fn path(&self) -> Result<PathBuf, String> {
         let path = folder().join(self.version).join("bin").join(self.name);
         if !path.is_file() {
@@ -34,30 +34,31 @@ impl Tool {
     }
 }
 
-/// The folder of programs that has `cargo-zigbuild`, and a Python that finds zig.
+/// Returns the virtualenv's `bin` directory, with `cargo-zigbuild` and a Python that can find Zig.
 pub(super) fn zig() -> Result<PathBuf, String> {
     let place = folder().join(ZIG.join("-").replace("==", "-"));
     if !place.join("bin/cargo-zigbuild").is_file() {
         quietly(Command::new("python3").args(["-m", "venv"]).arg(&place))
-            .map_err(|why| format!("Python 3 with its module venv (package python3-venv) is needed: {why}"))?;
+            .map_err(|why| format!("Python 3 with the venv module (package python3-venv) is required: {why}"))?;
         run(Command::new(place.join("bin/pip")).args(["install", "--quiet"]).args(ZIG))?;
     }
     Ok(place.join("bin"))
 }
 
-/// The program that merges profiles: rustup's, or the one on the path. Its files' format changes with LLVM, so it has to match Rust's.
+/// Finds `llvm-profdata` in the rustup toolchain or on `PATH`. The profile format changes between LLVM versions, so it must match
+/// rustc's.
 pub(super) fn llvm_profdata() -> Result<PathBuf, String> {
     let rustc = |arguments: &[&str]| read(Command::new("rustc").args(arguments).current_dir(root()));
-    let wanted = llvm_version(&rustc(&["--version", "--verbose"])?).ok_or("rustc does not tell its version of LLVM")?;
+    let wanted = llvm_version(&rustc(&["--version", "--verbose"])?).ok_or("cannot determine rustc's LLVM version")?;
     let of_rustup = Path::new(rustc(&["--print", "target-libdir"])?.trim()).with_file_name("bin").join("llvm-profdata");
     let fits =
         |program: &PathBuf| read(Command::new(program).arg("--version")).is_ok_and(|said| llvm_version(&said) == Some(wanted));
     [of_rustup, format!("llvm-profdata-{wanted}").into(), "llvm-profdata".into()].into_iter().find(fits).ok_or_else(|| {
-        format!("llvm-profdata of LLVM {wanted} is needed: run `rustup component add llvm-tools`, or put one on the path")
+        format!("llvm-profdata for LLVM {wanted} is required: run `rustup component add llvm-tools`, or add it to PATH")
     })
 }
 
-/// The major version of LLVM in what a program says of itself.
+/// Parses the LLVM major version from `--version` output.
 fn llvm_version(said: &str) -> Option<u32> {
     said.split_once("LLVM version")?.1.trim_start_matches([':', ' ']).split('.').next()?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Profile-guided optimization: an instrumented binary serves some loads, and the compiler is told which code ran how often.
+//! Profile-guided optimization: runs training workloads on an instrumented binary to collect a profile.
 
 use super::{Release, empty_folder, layout, product, tools};
 use crate::shell::{quietly, read, root};
@@ -6,7 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Arguments of `quorate bench`. A branch that none of them takes counts as cold, so each kind of work that has to be fast needs one.
+/// Arguments to `quorate bench`. Branches that no workload takes are treated as cold, so every performance-critical path needs
+/// one.
 const LOADS: [&str; 21] = [
     "etcd put --clients 100 --total 60000",
     "etcd put --clients 1000 --total 40000 --tls",
@@ -34,16 +35,16 @@ const LOADS: [&str; 21] = [
 /// Members start, elect a leader and wait. See [`layout`].
 const IDLE: &str = "etcd idle --seconds 5 --watchers 0";
 
-/// How LLVM's indexed profiles begin.
+/// Magic bytes of an LLVM indexed profile.
 const PROFDATA_MAGIC: &[u8] = b"\xfflprofi\x81";
 
-/// Makes a profile of the release's source, and says where it is.
+/// Generates a profile for the release and returns its path.
 pub(super) fn profile(release: &Release) -> Result<PathBuf, String> {
     let llvm_profdata = tools::llvm_profdata()?;
     let instrumented = product::instrumented(release)?;
     let merged = place(release)?;
     write_layout(&instrumented, &llvm_profdata, &layout::beside(&merged))?;
-    // A sparse profile leaves out the functions that never ran. They are compiled as usual then, and not for size.
+    // A sparse profile omits functions that never ran, so they are optimized normally rather than for size.
     merge(&llvm_profdata, &train(&instrumented, &LOADS)?, &["--sparse"], &merged)?;
     Ok(merged)
 }
@@ -54,11 +55,11 @@ fn write_layout(instrumented: &Path, llvm_profdata: &Path, to: &Path) -> Result<
         merge(llvm_profdata, &raw, flags, &merged)?;
         read(Command::new(llvm_profdata).args(["show", "--all-functions"]).arg(&merged))
     };
-    let script = layout::script(&list(&["--sparse"])?, &list(&[])?).ok_or("llvm-profdata lists no function of an idle member")?;
+    let script = layout::script(&list(&["--sparse"])?, &list(&[])?).ok_or("llvm-profdata lists no functions for the idle workload")?;
     fs::write(to, script).map_err(|error| format!("cannot write {}: {error}", to.display()))
 }
 
-/// Runs `loads`, and says in which folder their counts are.
+/// Runs `workloads` and returns the directory with their raw profiles.
 fn train(instrumented: &Path, loads: &[&str]) -> Result<PathBuf, String> {
     let raw = empty_folder("raw-profiles")?;
     for load in loads {
@@ -68,12 +69,13 @@ fn train(instrumented: &Path, loads: &[&str]) -> Result<PathBuf, String> {
     Ok(raw)
 }
 
-/// A server that was killed as it started leaves half a file, which is skipped.
+/// Merges raw profiles, skipping the truncated ones left by servers killed during startup.
 fn merge(llvm_profdata: &Path, raw: &Path, flags: &[&str], to: &Path) -> Result<(), String> {
     quietly(Command::new(llvm_profdata).args(["merge", "--failure-mode=all"]).args(flags).arg("--output").arg(to).arg(raw))
 }
 
-/// Checks a released profile and copies it aside: it may lie in `target/dist`, which is emptied. The compiler would build with a wrong one, too.
+/// Validates a released profile, since the compiler would accept a wrong one. Returns a copy, because the original may be in
+/// `target/dist`, which gets cleared.
 pub(super) fn import(release: &Release, file: &Path) -> Result<PathBuf, String> {
     let refusal = |why: &str| format!("cannot use --profdata {}: {why}", file.display());
     let bytes = fs::read(file).map_err(|error| refusal(&error.to_string()))?;
@@ -81,7 +83,7 @@ pub(super) fn import(release: &Release, file: &Path) -> Result<PathBuf, String> 
         return Err(refusal(&format!("expected the file {} that was released with this commit", release.profile())));
     }
     let script = fs::read(layout::beside(file)).ok().filter(|script| script.starts_with(layout::SCRIPT_HEAD.as_bytes()));
-    let script = script.ok_or_else(|| refusal(&format!("expected the released {} beside it", layout::beside(file).display())))?;
+    let script = script.ok_or_else(|| refusal(&format!("expected the released {} in the same directory", layout::beside(file).display())))?;
     let copy = place(release)?;
     for (to, bytes) in [(&copy, bytes), (&layout::beside(&copy), script)] {
         fs::write(to, bytes).map_err(|error| format!("cannot write {}: {error}", to.display()))?;
@@ -93,11 +95,12 @@ fn place(release: &Release) -> Result<PathBuf, String> {
     Ok(empty_folder("profile")?.join(release.profile()))
 }
 
-/// Leaves the counts of the load's servers in the folder `raw`.
+/// Runs a workload and keeps only the servers' profiles in `raw`.
 fn run_load(instrumented: &Path, load: &str, raw: &Path) -> Result<(), String> {
     let mut command = Command::new(instrumented);
     command.arg("bench").args(load.split(' ')).current_dir(root()).stdin(Stdio::null()).stdout(Stdio::null());
-    // Continuous mode (%c) keeps the counters in a file, one for each process (%p): the bench kills its servers, so they cannot write at exit.
+    // Continuous mode (%c) keeps the counters in one file per process (%p). The benchmark kills its servers, so they cannot write
+    // a profile at exit.
     let mut generator = command.env("LLVM_PROFILE_FILE", raw.join("%p%c.profraw")).spawn().map_err(|error| error.to_string())?;
     let status = generator.wait().map_err(|error| error.to_string())?;
     if !status.success() {

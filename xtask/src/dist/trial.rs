@@ -1,7 +1,8 @@
-//! The package, installed where etcd and ZooKeeper were. `packaging/trial.sh` tells the story; here are the machines on which it happens.
+//! Tests installing the package over etcd and ZooKeeper. `packaging/trial.sh` contains the test; this module sets up its
+//! sandboxes.
 //!
-//! Each is a folder with a Debian, and a layer above it that takes all changes and vanishes. Its processes have numbers and a network of their
-//! own, so nothing here notices them, and they end with it.
+//! Each sandbox is a Debian root with a temporary overlay. Separate PID and network namespaces isolate its processes from the
+//! host and kill them on exit.
 
 use super::{Release, archive, copy, empty_folder, folder, package};
 use crate::peers;
@@ -10,10 +11,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// What a trial needs of the originals.
+/// The Debian packages that Quorate replaces.
 const REPLACED: [&str; 3] = ["etcd-server", "zookeeper", "zookeeperd"];
 
-/// Mounts the layer, and runs the story in it. Arguments: the Debian below, a folder for the layer, what `/trial` shows, and the story's.
+/// Mounts the overlay and runs the test in it. Arguments: the base root, a directory for the overlay, the directory to mount at
+/// `/trial`, and the test's arguments.
 const INSIDE: &str = r#"
 set -e
 below=$1 layer=$2 trial=$3
@@ -38,13 +40,13 @@ mount --rbind "$trial/../../peers" trial/peers
 exec chroot . sh /trial/trial.sh "$@"
 "#;
 
-/// Debians of which people replace the packages.
+/// The Debian releases to test on.
 const SUITES: [&str; 2] = ["bookworm", "trixie"];
 
-/// A package around the tests' binary, on a copy of this machine.
+/// Tests a package built from the test binary, on an overlay of the host.
 pub(super) fn package_of_tests(release: &Release) -> Result<(), String> {
     if !is_root() && !is_ci() {
-        eprintln!("xtask: the package is not tried: only root can install it");
+        eprintln!("xtask: skipped the package installation test: it requires root");
         return Ok(());
     }
     let content = archive::lay_out(release, &built("quorate")?)?;
@@ -53,20 +55,20 @@ pub(super) fn package_of_tests(release: &Release) -> Result<(), String> {
     tell(Path::new("/"), &trial, "dpkg")
 }
 
-/// The release, on each Debian that has the originals.
+/// Tests the release package on each of [`SUITES`].
 pub(super) fn release(release: &Release) -> Result<(), String> {
     let package = folder().join(release.package());
     if !package.is_file() {
-        return Err(format!("{} is missing: `cargo xtask dist` makes it", package.display()));
+        return Err(format!("{} is missing: run `cargo xtask dist` first", package.display()));
     }
     if !(is_root() && exists("mmdebstrap")) {
-        return Err("root and mmdebstrap (a package of Debian) are needed to try the package".to_owned());
+        return Err("the package installation test requires root and the Debian package mmdebstrap".to_owned());
     }
     let trial = prepare(&package)?;
     SUITES.iter().try_for_each(|suite| tell(&debian(suite)?, &trial, "apt"))
 }
 
-/// What the story finds in `/trial`.
+/// Populates the directory that is mounted at `/trial`.
 fn prepare(package: &Path) -> Result<PathBuf, String> {
     let trial = empty_folder("trial")?;
     copy(package, &trial.join("quorate.deb"))?;
@@ -84,21 +86,21 @@ fn tell(below: &Path, trial: &Path, how: &str) -> Result<(), String> {
     let log = super::workshop().join("trial.log");
     let output = fs::File::create(&log).map_err(|error| format!("cannot create {}: {error}", log.display()))?;
     let errors = output.try_clone().map_err(|error| error.to_string())?;
-    eprintln!("xtask: trying the package in the place of Debian's above {}; {} has the details", below.display(), log.display());
+    eprintln!("xtask: testing the replacement of Debian's packages on an overlay of {}; see {} for details", below.display(), log.display());
     run(inside.stdout(output).stderr(errors).stdin(Stdio::null())).map_err(|_| {
         let text = fs::read(&log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         let failed = text.lines().skip_while(|line| !line.starts_with("FAILED")).take(60).collect::<Vec<_>>();
         let last = text.lines().last().unwrap_or_default();
         format!(
-            "the package failed above {}: {}",
+            "the package test failed on an overlay of {}: {}",
             below.display(),
             if failed.is_empty() { last.to_owned() } else { failed.join("\n") }
         )
     })
 }
 
-/// A fresh Debian with the originals.
+/// Bootstraps a Debian root with etcd and ZooKeeper installed.
 fn debian(suite: &str) -> Result<PathBuf, String> {
     let place = super::workshop().join(suite);
     if !place.join("usr/bin/etcd").exists() {

@@ -1,5 +1,5 @@
-//! Starts the services of a compose file with our image in the place of theirs. docker-compose itself reads the file; the network that an
-//! engine would make is made here, and leads nowhere else.
+//! Runs the services of a compose file with the Quorate image substituted. docker-compose parses the file; this module creates an
+//! isolated network in place of a container engine's.
 
 use super::empty_folder;
 use super::trial::{Case, Engine, PLAIN, Running};
@@ -9,7 +9,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// What docker-compose makes of a file, as JSON: a list of services.
+/// Prints the services of a compose file as JSON, as resolved by docker-compose.
 const READ: &str = r#"
 python3 -B -m compose --file "$1" config | python3 -B -c '
 import json, shlex, sys, yaml
@@ -34,7 +34,7 @@ json.dump([dict(
 ) for name, service in yaml.safe_load(sys.stdin)["services"].items()], sys.stdout)'
 "#;
 
-/// Gives a container its end of a cable, whose other end is in the bridge. Arguments: its process, and its number.
+/// Connects a container to the bridge with a veth pair. Arguments: the namespace holder's PID and the container's number.
 const CONNECT: &str = r#"
 set -e
 ip link add port$2 type veth peer name eth0 netns $1
@@ -42,12 +42,12 @@ ip link set port$2 master bridge up
 exec nsenter --net=/proc/$1/ns/net sh -c "ip address add 192.0.2.$2/24 dev eth0 && ip link set eth0 up"
 "#;
 
-/// Starts all services, sees that they are healthy and one cluster, and ends them.
+/// Starts all services, checks that they are healthy and form one cluster, then stops them.
 pub(super) fn check(engine: &Engine, file: &Path) -> Result<(), String> {
     let mut python = Command::new("sh");
     python.args(["-c", READ, "sh"]).arg(file).env("PYTHONPATH", root().join("target/peers/docker-compose"));
     let services: Vec<Value> = serde_json::from_str(&read(&mut python)?)
-        .map_err(|error| format!("docker-compose cannot read it (`cargo xtask peers` fetches that): {error}"))?;
+        .map_err(|error| format!("cannot parse the file with docker-compose (installed by `cargo xtask peers`): {error}"))?;
     let hub = Space::new("ip link add bridge type bridge && ip link set bridge up")?;
     let names: Vec<&str> = services.iter().map(|service| text(&service["name"])).collect();
     let hosts = (1..).zip(&services).map(|(i, service)| {
@@ -73,7 +73,7 @@ pub(super) fn check(engine: &Engine, file: &Path) -> Result<(), String> {
     running.iter_mut().try_for_each(Running::wait)
 }
 
-/// What one is told the others know, and one leads.
+/// Checks that a write to one member is visible on another, and that the members form a single cluster.
 fn is_one_cluster(running: &[Running<'_>], names: &[&str]) -> Result<(), String> {
     let (first, last) = (&running[0], &running[running.len() - 1]);
     let is_etcd = first.hear("ps").is_ok_and(|said| said.contains("etcd"));
@@ -86,10 +86,10 @@ fn is_one_cluster(running: &[Running<'_>], names: &[&str]) -> Result<(), String>
     last.ask("zkCli.sh sync /; zkCli.sh get /greeting", "\nhello\n")?;
     let modes: Vec<String> = running.iter().map(|server| server.hear("zkServer.sh status")).collect::<Result<_, _>>()?;
     let leaders = modes.iter().filter(|mode| mode.contains("Mode: leader") || mode.contains("Mode: standalone")).count();
-    if leaders == 1 { Ok(()) } else { Err(format!("one server of {names:?} should lead: {modes:?}")) }
+    if leaders == 1 { Ok(()) } else { Err(format!("expected exactly one leader among {names:?}, got {modes:?}")) }
 }
 
-/// Says to runc what the file says to an engine.
+/// Translates a compose service into runc's configuration.
 fn configure(service: &Value, bundle: &Path, space: &Space, hosts: &Path) -> Result<(), String> {
     let (variables, words) = (texts(&service["variables"]), texts(&service["command"]));
     let case = Case { variables: &variables, words: &words, ..PLAIN };
@@ -119,7 +119,7 @@ fn configure(service: &Value, bundle: &Path, space: &Space, hosts: &Path) -> Res
     })
 }
 
-/// A new volume begins with what the image has at its place, and belongs to the same user.
+/// Creates a volume with the contents and owner that the image has at its mount point.
 fn volume(bundle: &Path, number: usize, target: &str) -> Result<PathBuf, String> {
     let folder = bundle.join(format!("volume-{number}"));
     let place = bundle.join("rootfs").join(target.trim_start_matches('/'));
@@ -139,19 +139,19 @@ fn texts(list: &Value) -> Vec<&str> {
     list.as_array().into_iter().flatten().map(text).collect()
 }
 
-/// A network namespace, which is there as long as this value.
+/// A network namespace that is destroyed on drop.
 struct Space(Child);
 
 impl Space {
-    /// Makes one, and runs `command` in it.
+    /// Creates a namespace and runs `command` in it.
     fn new(command: &str) -> Result<Space, String> {
         let mut holder = Command::new("unshare");
-        // It ends with its input, so also with whoever holds the other end.
+        // `cat` exits when its stdin closes, so it cannot outlive this process.
         holder.args(["--net", "sh", "-c", &format!("{command} && echo && exec cat")]);
         let holder = holder.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut space = Space(holder.map_err(|error| format!("cannot run unshare: {error}"))?);
-        let output = space.0.stdout.as_mut().ok_or("unshare has no output")?;
-        output.read_exact(&mut [0]).map_err(|_| format!("no network of its own: `{command}` failed"))?;
+        let output = space.0.stdout.as_mut().ok_or("cannot capture the output of unshare")?;
+        output.read_exact(&mut [0]).map_err(|_| format!("cannot set up a network namespace: `{command}` failed"))?;
         Ok(space)
     }
 

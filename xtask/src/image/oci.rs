@@ -1,8 +1,8 @@
-//! The image's form: <https://github.com/opencontainers/image-spec>.
+//! Writes the OCI image layout: <https://github.com/opencontainers/image-spec>.
 //!
 //! ```text
-//!   index.json ──▶ manifest ──▶ configuration, layers       each a file that is named after its SHA-256
-//!   manifest.json                                          the same for engines that are older than this form
+//!   index.json ──▶ manifest ──▶ configuration, layers       blobs named by their SHA-256
+//!   manifest.json                                           legacy manifest for pre-OCI engines
 //! ```
 
 use super::{Release, empty_folder, write as write_file};
@@ -12,7 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A file of the image, as others name it.
+/// A reference to a content-addressed blob.
 struct Blob {
     digest: String,
     size: u64,
@@ -65,7 +65,7 @@ pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archi
     run(tar.args(["blobs", "index.json", "manifest.json", "oci-layout"]).env("LC_ALL", "C"))
 }
 
-/// What an engine does with the image: as with the originals' images, so that only its name has to be changed where they are used.
+/// Returns the image configuration. It matches the official images, so deployments only need to change the image name.
 fn configuration(release: &Release, contents: &[String], packages: &str) -> Value {
     let contents: Vec<String> = contents.iter().map(|digest| format!("sha256:{digest}")).collect();
     let ports = [2379, 2380, 2181, 2888, 3888, 8080].map(|port| (format!("{port}/tcp"), json!({})));
@@ -99,24 +99,24 @@ fn configuration(release: &Release, contents: &[String], packages: &str) -> Valu
                 "org.opencontainers.image.licenses": "Apache-2.0",
                 "org.opencontainers.image.title": "quorate",
                 "org.opencontainers.image.version": release.version,
-                // Of Debian's packages, for whoever looks for their faults or sources.
+                // Debian package versions, for looking up their bugs or sources.
                 "packages": packages,
             },
             "Volumes": Value::Object(volumes.into_iter().collect()),
             "WorkingDir": "/var/lib/etcd",
         },
         "rootfs": { "type": "layers", "diff_ids": contents },
-        "history": [history("packages of Debian"), history("quorate")],
+        "history": [history("Debian packages"), history("quorate")],
     })
 }
 
-/// Puts a layer into the layout, compressed.
+/// Compresses a layer and adds it as a blob.
 fn compressed(folder: &Path, layer: &Path) -> Result<Blob, String> {
     run(Command::new("gzip").args(["--best", "--no-name", "--force", "--keep"]).arg(layer))?;
     take(folder, &layer.with_extension("tar.gz"))
 }
 
-/// Puts JSON into the layout.
+/// Adds a JSON document as a blob.
 fn keep(folder: &Path, text: &Value) -> Result<Blob, String> {
     let path = folder.join("new.json");
     write_file(&path, text.to_string())?;
@@ -124,7 +124,7 @@ fn keep(folder: &Path, text: &Value) -> Result<Blob, String> {
 }
 
 fn take(folder: &Path, file: &Path) -> Result<Blob, String> {
-    let size = fs::metadata(file).map_err(|error| format!("cannot look at {}: {error}", file.display()))?.len();
+    let size = fs::metadata(file).map_err(|error| format!("cannot stat {}: {error}", file.display()))?.len();
     let blob = Blob { digest: sum(file)?, size };
     fs::rename(file, folder.join(blob.path())).map_err(|error| format!("cannot move {}: {error}", file.display()))?;
     Ok(blob)
@@ -132,5 +132,5 @@ fn take(folder: &Path, file: &Path) -> Result<Blob, String> {
 
 fn sum(file: &Path) -> Result<String, String> {
     let line = read(Command::new("sha256sum").arg(file))?;
-    line.split_whitespace().next().map(str::to_owned).ok_or_else(|| format!("sha256sum says nothing of {}", file.display()))
+    line.split_whitespace().next().map(str::to_owned).ok_or_else(|| format!("sha256sum printed no digest for {}", file.display()))
 }

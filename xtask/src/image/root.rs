@@ -1,4 +1,4 @@
-//! What is in the image.
+//! The image's root file system.
 
 use super::{Release, empty_folder, make_folder, write};
 use crate::peers;
@@ -8,17 +8,18 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The Debian that the image is made of.
+/// The Debian release that the image is based on.
 const SUITE: &str = "trixie";
 
-/// The packages, and what is taken of each: a path, or the beginning of a library's name.
+/// The packages, each with the name prefixes of the files to take from it.
 ///
-/// The binary's C library comes along, as the released binary is linked with it: so names are looked up as everywhere else, and one binary is
-/// tested for all. Manifests start servers and probes with `bash -c`, `sh -c` and `nc`, as the official ZooKeeper image has them.
+/// glibc is included because the release binary links against it. Name resolution thus works as everywhere else, and only one
+/// binary needs testing. Manifests use `bash -c`, `sh -c` and `nc` for servers and probes, since the official ZooKeeper image
+/// provides them.
 const PACKAGES: [(&str, &[&str]); 8] = [
     ("libc6", &["ld-linux", "libc.so", "libm.so", "libpthread.so", "libdl.so", "librt.so", "libresolv.so"]),
     ("libgcc-s1", &["libgcc_s.so"]),
-    // Only its licence, which libgcc-s1 refers to.
+    // Needed only for its license, which libgcc-s1 refers to.
     ("gcc-14-base", &[]),
     ("libbsd0", &["libbsd.so"]),
     ("libmd0", &["libmd.so"]),
@@ -27,16 +28,16 @@ const PACKAGES: [(&str, &[&str]); 8] = [
     ("bash-static", &["bash-static"]),
 ];
 
-/// Folders that Debian has under other names.
+/// Directories that Debian symlinks into `/usr`.
 const MERGED: [&str; 4] = ["bin", "sbin", "lib", "lib64"];
 
-/// The names of the originals.
+/// Symlinks to the binary, named after the etcd and ZooKeeper tools.
 const LINKS: [&str; 6] = ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh"];
 
-/// Folders that belong to the user `zookeeper`, as in ZooKeeper's own image.
+/// Directories owned by the `zookeeper` user, as in the official image.
 pub(super) const ZOOKEEPERS: [&str; 4] = ["conf", "data", "datalog", "logs"];
 
-/// Puts a small Debian into `folder`, and tells which versions of which packages it is made of.
+/// Stages a minimal Debian system in `dir` and returns its package versions.
 pub(super) fn of_debian(folder: &Path) -> Result<String, String> {
     for path in
         ["usr/bin", "usr/sbin", "usr/lib", "usr/lib64", "etc", "root", "run", "proc", "sys", "dev", "var", "tmp", "usr/share/doc"]
@@ -66,7 +67,7 @@ pub(super) fn of_debian(folder: &Path) -> Result<String, String> {
         copy(&unpacked.join(&doc).join("copyright"), &folder.join(&doc).join("copyright"))?;
     }
     let bin = folder.join("usr/bin");
-    // Busybox's own shell would take its own nc, which lacks -z, -q and -N.
+    // BusyBox's shell would use its built-in nc, which lacks -z, -q and -N.
     let others = [("bash", "bash-static"), ("sh", "bash-static"), ("nc", "nc.openbsd")];
     others.iter().try_for_each(|(name, target)| link(target, &bin.join(name)))?;
     let names = read(Command::new(bin.join("busybox")).arg("--list"))?;
@@ -77,7 +78,7 @@ pub(super) fn of_debian(folder: &Path) -> Result<String, String> {
     Ok(versions.join(" "))
 }
 
-/// Copies what is wanted of a package, at its place.
+/// Copies the matching files of a package, preserving their paths.
 fn take(package: &Path, folder: &Path, wanted: &[&str], into: &Path) -> Result<(), String> {
     for entry in fs::read_dir(folder).map_err(|error| format!("cannot read {}: {error}", folder.display()))?.flatten() {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
@@ -85,25 +86,25 @@ fn take(package: &Path, folder: &Path, wanted: &[&str], into: &Path) -> Result<(
             take(package, &path, wanted, into)?;
         } else if wanted.iter().any(|wanted| name.starts_with(wanted)) && !path.to_string_lossy().contains("/share/") {
             let place = into.join(path.strip_prefix(package).map_err(|error| error.to_string())?);
-            make_folder(place.parent().ok_or("a file lies in a folder")?)?;
+            make_folder(place.parent().ok_or("file path has no parent directory")?)?;
             copy(&path, &place)?;
         }
     }
     Ok(())
 }
 
-/// Who there is, and how names are looked up.
+/// Writes the user, group and name resolution files.
 fn settings(folder: &Path) -> Result<(), String> {
     let users =
         "root:x:0:0:root:/root:/bin/sh\nzookeeper:x:1000:1000::/data:/bin/sh\nnobody:x:65534:65534::/nonexistent:/bin/false\n";
     write(&folder.join("etc/passwd"), users)?;
     write(&folder.join("etc/group"), "root:x:0:\nzookeeper:x:1000:\nnogroup:x:65534:\n")?;
-    // Engines put their own in its place.
+    // Container engines replace this file.
     write(&folder.join("etc/hosts"), "127.0.0.1 localhost\n::1 localhost ip6-localhost\n")?;
     write(&folder.join("etc/nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files dns\n")
 }
 
-/// Puts the binary and its names into `folder`, and the folders that both servers use.
+/// Stages the binary, its symlinks and both servers' directories in `dir`.
 pub(super) fn of_quorate(binary: &Path, folder: &Path) -> Result<(), String> {
     let bin = folder.join("usr/local/bin");
     make_folder(&bin)?;
@@ -113,7 +114,7 @@ pub(super) fn of_quorate(binary: &Path, folder: &Path) -> Result<(), String> {
     link("usr/local/bin/quorate", &folder.join("docker-entrypoint.sh"))?;
     for path in ["var/etcd", "var/lib/etcd"].iter().chain(&ZOOKEEPERS) {
         make_folder(&folder.join(path))?;
-        // Whoever the container runs as may write there, as in /tmp.
+        // World-writable like /tmp, so that the container can run as any user.
         fs::set_permissions(folder.join(path), fs::Permissions::from_mode(0o1777)).map_err(|error| error.to_string())?;
     }
     let doc = folder.join("usr/share/doc/quorate");
@@ -121,7 +122,8 @@ pub(super) fn of_quorate(binary: &Path, folder: &Path) -> Result<(), String> {
     copy(&root().join("LICENSE"), &doc.join("copyright"))
 }
 
-/// A part of the image as a tar: in the order of names and as old as the commit. `zookeepers` belong to that user, the rest to root.
+/// Packs a reproducible layer: sorted by name, with the commit's timestamp. `zookeeper_dirs` are owned by that user, and the rest
+/// by root.
 pub(super) fn layer(release: &Release, part: &str, zookeepers: &[&str]) -> Result<PathBuf, String> {
     let parts = root().join("target/image/parts");
     let archive = parts.join(format!("{part}.tar"));

@@ -1,4 +1,5 @@
-//! Starts the image as an engine would: unpacked by umoci, run by runc, both from Debian. Each container has a network of its own.
+//! Smoke-tests the image without a container engine, using Debian's umoci and runc. Each container gets a separate network
+//! namespace.
 
 use super::{compose, empty_folder};
 use crate::peers;
@@ -9,21 +10,21 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The oldest Debian that the tests run on: its programs run on the newer ones, too.
+/// The oldest Debian release that the tests run on. Its binaries also run on newer ones.
 const SUITE: &str = "bookworm";
 
-/// What engines leave to the first process unless they are told otherwise.
+/// Capabilities that container engines grant by default.
 const CAPABILITIES: [&str; 8] =
     ["CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_NET_BIND_SERVICE", "CAP_SETGID", "CAP_SETUID"];
 
-/// A way in which people start the image.
+/// One way of running the image.
 pub(super) struct Case<'a> {
     pub(super) name: &'a str,
     pub(super) user: u32,
     pub(super) read_only: bool,
     pub(super) variables: &'a [&'a str],
     pub(super) words: &'a [&'a str],
-    /// What is run inside, and what it has to say.
+    /// Commands to run in the container, each with a substring of its expected output.
     pub(super) asked: &'a [(&'a str, &'a str)],
 }
 
@@ -39,7 +40,7 @@ const CASES: [Case<'_>; 7] = [
             ("zkCli.sh create /a b; zkCli.sh get /a", "\nb\n"),
             ("ps", "zookeepe zkServer.sh start-foreground"),
             ("ls -l /conf/zoo.cfg", "zookeepe"),
-            // Whose parent has died: the first process sees to its end.
+            // PID 1 must reap orphans.
             ("sh -c 'sleep 0.1 &'; sleep 1; ps -o stat | grep Z || echo none", "none"),
         ],
         ..PLAIN
@@ -98,23 +99,23 @@ const CASES: [Case<'_>; 7] = [
     Case { name: "another-program", words: &["sleep", "60"], asked: &[("ps", "sleep 60")], ..PLAIN },
 ];
 
-/// The image, and what starts it.
+/// The image and the tools that run it.
 pub(super) struct Engine {
     umoci: PathBuf,
     runc: PathBuf,
-    /// Where runc remembers what runs.
+    /// runc's state directory.
     state: PathBuf,
-    /// The image as umoci calls it.
+    /// The image reference for umoci.
     image: String,
 }
 
-/// Starts it in each of these ways, and as the compose files say.
+/// Runs all [`CASES`] and the given compose files.
 pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<(), String> {
     if !is_root() {
-        return Err("only root can start containers without an engine".to_owned());
+        return Err("running containers without an engine requires root".to_owned());
     }
     if !archive.is_file() {
-        return Err(format!("{} is missing: `cargo xtask image` makes it", archive.display()));
+        return Err(format!("{} is missing: run `cargo xtask image` first", archive.display()));
     }
     let engine = Engine::of(archive)?;
     for case in &CASES {
@@ -137,7 +138,7 @@ impl Engine {
         }
         let find = |name: &str| {
             let places = ["usr/bin", "usr/sbin"].map(|place| folder.join(place).join(name));
-            places.into_iter().find(|place| place.is_file()).ok_or_else(|| format!("Debian has no {name}"))
+            places.into_iter().find(|place| place.is_file()).ok_or_else(|| format!("{name} not found in the downloaded Debian packages"))
         };
         let layout = empty_folder("trial-layout")?;
         run(Command::new("tar").arg("--extract").arg("--file").arg(archive).arg("--directory").arg(&layout))?;
@@ -161,10 +162,10 @@ impl Engine {
         Ok(bundle)
     }
 
-    /// Runs what was unpacked.
+    /// Starts a container from an unpacked bundle.
     pub(super) fn start<'a>(&'a self, name: &'a str, bundle: &Path) -> Result<Running<'a>, String> {
         let path = bundle.join("log");
-        let log = fs::File::create(&path).map_err(|error| format!("cannot write a log: {error}"))?;
+        let log = fs::File::create(&path).map_err(|error| format!("cannot create the container log: {error}"))?;
         let output = log.try_clone().map_err(|error| error.to_string())?;
         let mut start = self.runc();
         start.args(["run", "--bundle"]).arg(bundle).arg(name).stdin(Stdio::null()).stdout(output).stderr(log);
@@ -180,7 +181,7 @@ impl Engine {
             running.ask(command, wanted)?;
         }
         if case.name == "another-program" {
-            // The first process hears only the signals that it asks for, and this one asks for none.
+            // PID 1 receives only the signals that it has handlers for, and `sleep` has none.
             return Ok(());
         }
         running.terminate()?;
@@ -188,7 +189,7 @@ impl Engine {
     }
 }
 
-/// A container that ends with this value.
+/// A running container that is killed on drop.
 pub(super) struct Running<'a> {
     child: Child,
     engine: &'a Engine,
@@ -197,7 +198,7 @@ pub(super) struct Running<'a> {
 }
 
 impl Running<'_> {
-    /// Runs a command inside until it says what is wanted.
+    /// Retries a command in the container until its output contains `expected`.
     pub(super) fn ask(&self, command: &str, wanted: &str) -> Result<(), String> {
         let begun = Instant::now();
         loop {
@@ -207,28 +208,28 @@ impl Running<'_> {
             }
             if begun.elapsed() > Duration::from_secs(30) {
                 let log = fs::read_to_string(&self.log).unwrap_or_default();
-                return Err(format!("{}: `{command}` does not say {wanted:?}, but {said:?}\n{log}", self.name));
+                return Err(format!("{}: expected the output of `{command}` to contain {wanted:?}, got {said:?}\n{log}", self.name));
             }
             std::thread::sleep(Duration::from_millis(200));
         }
     }
 
-    /// What a command says inside, unless it fails.
+    /// Runs a command in the container and returns its output.
     pub(super) fn hear(&self, command: &str) -> Result<String, String> {
         read(self.engine.runc().args(["exec", self.name, "sh", "-c", &format!("({command}) 2>&1")]))
     }
 
-    /// Asks it to end, as engines do.
+    /// Sends SIGTERM, as container engines do.
     pub(super) fn terminate(&self) -> Result<(), String> {
         quietly(self.engine.runc().args(["kill", self.name, "TERM"]))
     }
 
-    /// Waits until it has ended well.
+    /// Waits for the container to exit, and checks that it did so promptly and successfully.
     pub(super) fn wait(&mut self) -> Result<(), String> {
         let begun = Instant::now();
         let ended = self.child.wait().map_err(|error| error.to_string())?;
         if !ended.success() || begun.elapsed() > Duration::from_secs(10) {
-            return Err(format!("{} ended with {ended}, {:?} after it was asked to", self.name, begun.elapsed()));
+            return Err(format!("{} exited with {ended}, {:?} after SIGTERM", self.name, begun.elapsed()));
         }
         Ok(())
     }
@@ -242,7 +243,7 @@ impl Drop for Running<'_> {
 }
 
 impl Case<'_> {
-    /// Says what an engine would be told on its command line, and whatever `more` adds.
+    /// Applies this case to runc's `config.json`, then calls `customize`.
     pub(super) fn configure(&self, path: &Path, more: impl FnOnce(&mut Value) -> Result<(), String>) -> Result<(), String> {
         let text = fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         let mut settings: Value = serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))?;
@@ -262,7 +263,7 @@ impl Case<'_> {
 }
 
 fn add(list: &mut Value, more: &[&str]) -> Result<(), String> {
-    let list = list.as_array_mut().ok_or("the image lacks a list")?;
+    let list = list.as_array_mut().ok_or("expected an array in config.json")?;
     list.extend(more.iter().map(|&word| word.into()));
     Ok(())
 }

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-/// The suites whose lists are new.
+/// Suites whose package lists this process has already updated.
 static READ: Mutex<Vec<&str>> = Mutex::new(Vec::new());
 
-/// An apt that knows one suite only and shares no state with the system's.
+/// An apt instance restricted to one suite and isolated from the system's state.
 pub(super) struct Apt {
     suite: &'static str,
     folder: PathBuf,
@@ -21,7 +21,7 @@ impl Apt {
         for program in ["apt-get", "dpkg"] {
             if !exists(program) {
                 return Err(format!(
-                    "peers: there is no {program} on this machine, so the original servers and clients cannot be fetched from Debian"
+                    "peers: {program} not found; it is required to fetch the upstream servers and clients from Debian"
                 ));
             }
         }
@@ -36,16 +36,16 @@ impl Apt {
         let apt = Apt { suite, folder };
         let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
         if !read.contains(&suite) {
-            println!("peers: reading the package list of Debian {suite}");
+            println!("peers: updating the package list for Debian {suite}");
             quietly(apt.command("apt-get").args(["-qq", "update"]))?;
             read.push(suite);
         }
         Ok(apt)
     }
 
-    /// Downloads `packages` and unpacks them, one over the other, into the folder `into`.
+    /// Downloads `packages` and extracts them all into `into`.
     ///
-    /// The first must be of `version`: it is the one that tests know.
+    /// The first package is pinned to `version`, which the tests expect.
     pub(super) fn unpack(&self, version: &str, packages: &[&str], into: &Path) -> Result<(), String> {
         let version = self.offered(packages[0], version)?;
         let download = self.folder.join("download");
@@ -61,7 +61,7 @@ impl Apt {
         fs::remove_dir_all(&download).map_err(|error| format!("cannot remove {}: {error}", download.display()))
     }
 
-    /// Downloads packages into an empty folder.
+    /// Downloads packages into an empty directory.
     pub(super) fn download(&self, packages: &[String], into: &Path) -> Result<Vec<PathBuf>, String> {
         quietly(self.command("apt-get").args(["-qq", "download"]).args(packages).current_dir(into))?;
         let entries = fs::read_dir(into).map_err(|error| format!("cannot read {}: {error}", into.display()))?;
@@ -69,21 +69,21 @@ impl Apt {
         if files.len() == packages.len() {
             return Ok(files);
         }
-        Err(format!("peers: apt-get left {} files of {} packages: {}", files.len(), packages.len(), into.display()))
+        Err(format!("peers: apt-get downloaded {} files for {} packages into {}", files.len(), packages.len(), into.display()))
     }
 
     fn command(&self, program: &str) -> Command {
         let at = |sub: &str| self.folder.join(sub).display().to_string();
         let options = [
             format!("Dir::State={}", at("state")),
-            // What is installed here does not matter to a download.
+            // Ignore the packages installed on the host.
             format!("Dir::State::status={}", at("state/status")),
             format!("Dir::Cache={}", at("cache")),
             format!("Dir::Etc::sourcelist={}", at("etc/sources.list")),
             "Dir::Etc::sourceparts=-".to_owned(),
             "Dir::Etc::preferences=-".to_owned(),
             format!("Dir::Etc::preferencesparts={}", at("etc")),
-            // The folder need not be readable by apt's own user, which a checkout in a home folder never is.
+            // apt's sandbox user cannot read a checkout in a home directory.
             "APT::Sandbox::User=root".to_owned(),
             "Acquire::Languages=none".to_owned(),
             "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false".to_owned(),
@@ -97,7 +97,7 @@ impl Apt {
         command
     }
 
-    /// The suite's full version string for the version that is wanted.
+    /// Resolves `version` to the suite's full version string.
     fn offered(&self, package: &str, version: &str) -> Result<String, String> {
         let table = read(self.command("apt-cache").args(["madison", package]))?;
         let versions: Vec<&str> = table.lines().filter_map(|line| line.split('|').nth(1)).map(str::trim).collect();
@@ -106,7 +106,7 @@ impl Apt {
         };
         versions.iter().find(exact).map(|version| (*version).to_owned()).ok_or_else(|| {
             format!(
-                "peers: Debian {} offers {package} in version {}, but the tests know {version}",
+                "peers: Debian {} provides {package} version {}, but the tests require {version}",
                 self.suite,
                 if versions.is_empty() { "none".to_owned() } else { versions.join(", ") },
             )

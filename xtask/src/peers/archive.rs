@@ -1,5 +1,5 @@
-//! What a Java ZooKeeper loads when it starts, in a file that Java maps at once: tests start more than a hundred servers, and each then
-//! takes about a quarter less of the processor.
+//! Creates class data sharing (CDS) archives for Java ZooKeeper. The tests start more than a hundred servers, and each uses about
+//! a quarter less CPU time with an archive.
 
 use super::{aside, folder};
 use crate::shell::quietly;
@@ -12,18 +12,18 @@ use std::time::{Duration, Instant};
 
 const BUNDLES: [&str; 2] = ["zookeeper-3.9.3", "zookeeper-3.8.0"];
 
-/// Beside the file `classpath`, for which alone it is good.
+/// Stored next to the `classpath` file, and valid only for that classpath.
 const ARCHIVE: &str = "classes.jsa";
 
 pub(super) fn write() -> Result<(), String> {
     for bundle in BUNDLES.map(folder).iter().filter(|bundle| !bundle.join(ARCHIVE).is_file()) {
-        write_for(bundle).map_err(|why| format!("peers: a server of {} did not leave its classes: {why}", bundle.display()))?;
-        println!("peers: a server's classes are here: {}", bundle.join(ARCHIVE).display());
+        write_for(bundle).map_err(|why| format!("peers: cannot create the class archive for {}: {why}", bundle.display()))?;
+        println!("peers: class archive is ready at {}", bundle.join(ARCHIVE).display());
     }
     Ok(())
 }
 
-/// Starts a server, which writes the archive when it is told to end. It is an ensemble of one, and so loads what a leader does.
+/// Runs a server that dumps the archive on exit. It forms a one-server ensemble, so that the leader's classes are loaded.
 fn write_for(bundle: &Path) -> Result<(), String> {
     let aside = aside("archive")?;
     let archive = aside.join(ARCHIVE);
@@ -64,7 +64,7 @@ fn write_for(bundle: &Path) -> Result<(), String> {
     fs::remove_dir_all(aside).map_err(|error| error.to_string())
 }
 
-/// Its port is open before it leads.
+/// An open port is not enough: the server listens before it becomes leader.
 fn serves(port: u16) -> bool {
     let ask = || -> io::Result<String> {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
@@ -77,7 +77,7 @@ fn serves(port: u16) -> bool {
 
 fn free_ports() -> io::Result<[u16; 3]> {
     let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-    // All are held until all are known.
+    // Hold all listeners at once, so that the ports are distinct.
     let held = [listen()?, listen()?, listen()?];
     let [client, peers, election] = held.map(|listener| listener.local_addr().map(|address| address.port()));
     Ok([client?, peers?, election?])

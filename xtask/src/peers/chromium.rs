@@ -1,17 +1,17 @@
-//! Chromium, in which the pages that Quorate serves are used.
+//! Chromium, for testing Quorate's web pages.
 
 use super::folder;
 use crate::shell::{exists, is_ci, is_root, run};
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Names another browser of this kind.
+/// Environment variable that selects a Chromium-based browser.
 const VARIABLE: &str = "CHROMIUM";
-/// What it is called on different systems.
+/// Executable names on different systems.
 const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
-/// Leaves a link to the browser in `target/peers/chromium`. It needs so many libraries that it is installed rather than unpacked: where CI
-/// runs. Others are told; without it the tests of the pages are skipped.
+/// Symlinks the browser to `target/peers/chromium`. It has too many dependencies to unpack, so CI installs it. Elsewhere, a
+/// missing browser prints a notice and the browser tests are skipped.
 pub(super) fn fetch() -> Result<(), String> {
     if found().is_none() && is_ci() && is_root() && exists("apt-get") {
         run(Command::new("apt-get").args(["-qq", "update"]))?;
@@ -19,7 +19,7 @@ pub(super) fn fetch() -> Result<(), String> {
     }
     let Some(program) = found() else {
         let missing =
-            format!("peers: there is no Chromium on the path or in {VARIABLE} (Debian: chromium), which shows pages to tests");
+            format!("peers: the browser tests need Chromium, which was not found in PATH or {VARIABLE} (Debian: chromium)");
         if is_ci() {
             return Err(missing);
         }
@@ -30,7 +30,7 @@ pub(super) fn fetch() -> Result<(), String> {
     super::make_folder(&folder(""))?;
     let _ = std::fs::remove_file(&link);
     std::os::unix::fs::symlink(&program, &link).map_err(|error| format!("cannot link {}: {error}", link.display()))?;
-    println!("peers: Chromium is here: {}", program.display());
+    println!("peers: Chromium is ready at {}", program.display());
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The programs around Rust's client crates that tests drive.
+//! Builds the test drivers for the Rust client crates.
 
 use super::folder;
 use crate::apart;
@@ -10,12 +10,12 @@ pub(crate) fn build() -> Result<(), String> {
     let built = apart::build(&PROGRAMS)?;
     for name in PROGRAMS {
         let program = folder(name);
-        // Into place at once, so that a test never runs half a program.
+        // Rename atomically, so that a test never runs a partially copied binary.
         let aside = program.with_extension("part");
         fs::copy(built.join(name), &aside)
             .and_then(|_| fs::rename(&aside, &program))
-            .map_err(|error| format!("cannot put {} into place: {error}", program.display()))?;
-        println!("peers: a client's program is here: {}", program.display());
+            .map_err(|error| format!("cannot install {}: {error}", program.display()))?;
+        println!("peers: client driver is ready at {}", program.display());
     }
     Ok(())
 }

@@ -1,20 +1,19 @@
-//! Go etcd and its client.
+//! Fetches Go etcd and etcdctl.
 
 use super::apt::Apt;
 use super::{aside, folder, into_place};
 use std::path::PathBuf;
 
-/// A program that tests talk to.
+/// An upstream binary that the tests use.
 struct Peer {
-    /// What it is called in `target/peers`, without the version.
+    /// Name in `target/peers`, without the version.
     name: &'static str,
-    /// The version that tests expect to see.
     version: &'static str,
-    /// The Debian release that carries that version.
+    /// The Debian release that provides this version.
     suite: &'static str,
     /// The Debian package.
     package: &'static str,
-    /// Where the package keeps the program.
+    /// Path of the binary within the package.
     program: &'static str,
 }
 
@@ -45,10 +44,10 @@ pub(super) fn fetch() -> Result<(), String> {
                     Some(apt) => apt,
                     None => apt.insert(Apt::open(suite)?),
                 };
-                println!("peers: fetching {} {} (package {} of Debian {suite})", peer.name, peer.version, peer.package);
+                println!("peers: fetching {} {} (package {} from Debian {suite})", peer.name, peer.version, peer.package);
                 unpack(peer, apt)?;
             }
-            println!("peers: {} {} is here: {}", peer.name, peer.version, peer.binary().display());
+            println!("peers: {} {} is ready at {}", peer.name, peer.version, peer.binary().display());
         }
     }
     Ok(())
@@ -59,7 +58,7 @@ fn unpack(peer: &Peer, apt: &Apt) -> Result<(), String> {
     let aside = aside(&name)?;
     apt.unpack(peer.version, &[peer.package], &aside)?;
     if !aside.join(peer.program).is_file() {
-        return Err(format!("peers: the package {} holds no {}", peer.package, peer.program));
+        return Err(format!("peers: package {} does not contain {}", peer.package, peer.program));
     }
     let link = aside.join(peer.name);
     std::os::unix::fs::symlink(peer.program, &link).map_err(|error| format!("cannot link {}: {error}", link.display()))?;

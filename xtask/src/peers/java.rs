@@ -1,4 +1,4 @@
-//! A Java that runs and compiles: this machine's if it is new enough, else Debian's, unpacked. And the program around Curator.
+//! Provides a JDK (the host's if recent enough, otherwise unpacked from Debian) and builds the Curator test driver.
 
 use super::apt::Apt;
 use super::{aside, folder, into_place};
@@ -8,30 +8,30 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What ZooKeeper 3.9.3's packages were built for.
+/// The Java version that the ZooKeeper 3.9.3 packages target.
 const VERSION: u32 = 17;
 
 /// Makes `target/peers/java` a Java home.
 pub(super) fn fetch() -> Result<(), String> {
     let home = folder("java");
     if home.join("bin/javac").is_file() {
-        println!("peers: a Java is here: {}", home.display());
+        println!("peers: JDK is ready at {}", home.display());
         return Ok(());
     }
     let _ = fs::remove_file(&home);
     if let Some(installed) = installed() {
         symlink(&installed, &home).map_err(|error| format!("cannot link {}: {error}", home.display()))?;
     } else {
-        println!("peers: fetching a Java {VERSION} (packages of Debian bookworm)");
+        println!("peers: fetching JDK {VERSION} from Debian bookworm");
         unpack().map_err(|why| {
-            format!("{why}\npeers: a JDK {VERSION} or newer serves, too; Debian's package is default-jdk-headless")
+            format!("{why}\npeers: alternatively, install JDK {VERSION} or newer (Debian: default-jdk-headless)")
         })?;
     }
-    println!("peers: a Java is here: {}", home.display());
+    println!("peers: JDK is ready at {}", home.display());
     Ok(())
 }
 
-/// The home of the Java on the path, if it can do all that is needed.
+/// Returns the home of the Java on `PATH`, if it is a recent enough JDK.
 fn installed() -> Option<PathBuf> {
     if !(exists("java") && exists("javac")) {
         return None;
@@ -56,7 +56,7 @@ fn unpack() -> Result<(), String> {
         .flatten()
         .map(|entry| entry.file_name())
         .find(|name| homes.join(name).join("bin/java").is_file())
-        .ok_or_else(|| format!("peers: {} holds no java", homes.display()))?;
+        .ok_or_else(|| format!("peers: no java binary found in {}", homes.display()))?;
     into_place(&jdk)?;
     let home = folder(&jdk).join("usr/lib/jvm").join(name);
     keep_within(&home, &folder(&jdk))?;
@@ -64,7 +64,7 @@ fn unpack() -> Result<(), String> {
     quietly(Command::new(folder("java").join("bin/java")).arg("-version"))
 }
 
-/// Debian keeps a JDK's settings in /etc and links to them: the links are made to end in the unpacked folder.
+/// Redirects absolute symlinks into `root`, because Debian links a JDK's configuration to /etc.
 fn keep_within(folder: &Path, root: &Path) -> Result<(), String> {
     let entries = fs::read_dir(folder).map_err(|error| format!("cannot read {}: {error}", folder.display()))?;
     for path in entries.flatten().map(|entry| entry.path()) {
@@ -82,7 +82,7 @@ fn keep_within(folder: &Path, root: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Compiles the program around Curator into `target/peers/curator-check` if it is not there, or older than its source.
+/// Compiles the Curator driver into `target/peers/curator-check` if it is missing or out of date.
 pub(super) fn build() -> Result<(), String> {
     let source = root().join("tests/zookeeper/curator/CuratorCheck.java");
     let (curator, compiled) = (folder("curator-5.7.1"), folder("curator-check"));
@@ -91,7 +91,7 @@ pub(super) fn build() -> Result<(), String> {
     }
     let changed = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
     if changed(&compiled.join("CuratorCheck.class")) <= changed(&source) {
-        println!("peers: compiling a program around Curator");
+        println!("peers: compiling the Curator driver");
         let classpath = fs::read_to_string(curator.join("classpath"))
             .map_err(|error| format!("cannot read {}/classpath: {error}", curator.display()))?;
         let jars: Vec<String> = classpath.lines().map(|jar| curator.join(jar).display().to_string()).collect();
@@ -100,6 +100,6 @@ pub(super) fn build() -> Result<(), String> {
         read(javac.args(["-cp", &jars.join(":"), "-d"]).arg(&aside).arg(&source))?;
         into_place("curator-check")?;
     }
-    println!("peers: Curator's program is here: {}", compiled.display());
+    println!("peers: Curator driver is ready at {}", compiled.display());
     Ok(())
 }

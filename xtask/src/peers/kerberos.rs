@@ -1,12 +1,12 @@
-//! MIT Kerberos: a KDC, the programs that fill it, and the library with which servers and clients log in.
+//! Fetches MIT Kerberos: the KDC, its admin tools, and the library that servers and clients authenticate with.
 
 use super::apt::Apt;
 use super::{aside, folder, into_place};
 
-/// The version that every update of Debian bookworm has.
+/// The upstream version, which is constant across Debian bookworm updates.
 const VERSION: &str = "1.20.1";
 
-/// The programs, and all that they need beside the C library.
+/// The programs and all their dependencies except libc.
 const PACKAGES: [&str; 17] = [
     "krb5-kdc",
     "krb5-admin-server",
@@ -27,19 +27,19 @@ const PACKAGES: [&str; 17] = [
     "libverto-libev1",
 ];
 
-/// Puts them into `target/peers/kerberos`.
+/// Unpacks the packages into `target/peers/kerberos`.
 pub(super) fn fetch() -> Result<(), String> {
     const NAME: &str = "kerberos";
     const KDC: &str = "usr/sbin/krb5kdc";
     if !folder(NAME).join(KDC).is_file() {
-        println!("peers: fetching MIT Kerberos {VERSION} (packages of Debian bookworm)");
+        println!("peers: fetching MIT Kerberos {VERSION} from Debian bookworm");
         let aside = aside(NAME)?;
         Apt::open("bookworm")?.unpack(VERSION, &PACKAGES, &aside)?;
         if !aside.join(KDC).is_file() {
-            return Err(format!("peers: the package {} holds no {KDC}", PACKAGES[0]));
+            return Err(format!("peers: package {} does not contain {KDC}", PACKAGES[0]));
         }
         into_place(NAME)?;
     }
-    println!("peers: MIT Kerberos {VERSION} is here: {}", folder(NAME).display());
+    println!("peers: MIT Kerberos {VERSION} is ready at {}", folder(NAME).display());
     Ok(())
 }

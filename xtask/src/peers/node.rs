@@ -1,18 +1,18 @@
-//! What tests need of Node's packages, from its registry, by lock files of our own.
+//! Fetches the npm packages that the tests use, pinned by checked-in lock files.
 
 use super::{aside, folder, into_place};
 use crate::shell::{exists, quietly, root};
 use std::fs;
 use std::process::Command;
 
-/// Where it goes, the folder with its lock file, and the package that tests ask for.
+/// Install directory, lock file directory and package name.
 const PACKAGES: [(&str, &str, &str); 3] = [
     ("node-etcd3", "tests/etcd/node", "etcd3"),
     ("node-playwright", "tests/tools/browser", "playwright-core"),
     ("node-typescript", "tests/tools/page-types", "typescript"),
 ];
 
-/// Puts etcd3, Playwright and TypeScript, and what they need, into `target/peers/node-*/node_modules`, where `NODE_PATH` finds them.
+/// Installs etcd3, Playwright and TypeScript into `target/peers/node-*/node_modules`, for use with `NODE_PATH`.
 pub(super) fn fetch() -> Result<(), String> {
     PACKAGES.into_iter().try_for_each(|(name, source, package)| fetch_one(name, source, package))
 }
@@ -23,11 +23,11 @@ pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<(), S
         return Ok(());
     }
     if !folder(name).join("node_modules").join(package).join("package.json").is_file() {
-        println!("peers: fetching {package} for Node");
+        println!("peers: fetching npm package {package}");
         for program in ["node", "npm"] {
             if !exists(program) {
                 return Err(format!(
-                    "peers: {package} for Node needs {program}, and there is none on this machine (Debian: nodejs, npm)"
+                    "peers: npm package {package} requires {program}, which was not found (Debian: nodejs, npm)"
                 ));
             }
         }
@@ -38,6 +38,6 @@ pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<(), S
         quietly(Command::new("npm").args(["ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&aside))?;
         into_place(name)?;
     }
-    println!("peers: {package} for Node is here: {}", folder(name).display());
+    println!("peers: npm package {package} is ready at {}", folder(name).display());
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Patroni, which keeps its state in etcd, and the PostgreSQL that it looks after.
+//! Fetches Patroni, which stores its state in etcd, and the PostgreSQL server that it manages.
 
 use super::apt::Apt;
 use super::python::Library;
@@ -20,27 +20,27 @@ const PATRONI: Library = Library {
     ],
 };
 
-/// The version that every update of Debian bookworm has.
+/// The major version, which is constant across Debian bookworm updates.
 const POSTGRESQL: &str = "15";
 
-/// The programs, and those of their libraries that a machine with curl and openssl may lack.
+/// PostgreSQL, and the libraries that a host with curl and openssl may still lack.
 const PACKAGES: [&str; 7] =
     ["postgresql-15", "postgresql-client-15", "libpq5", "libicu72", "libldap-2.5-0", "libsasl2-2", "libxml2"];
 
-/// Puts Patroni into `target/peers/patroni`, and PostgreSQL into `target/peers/postgresql-<version>`.
+/// Installs Patroni into `target/peers/patroni` and PostgreSQL into `target/peers/postgresql-<version>`.
 pub(super) fn fetch() -> Result<(), String> {
     PATRONI.fetch()?;
     let name = format!("postgresql-{POSTGRESQL}");
     let programs = format!("usr/lib/postgresql/{POSTGRESQL}/bin");
     if !folder(&name).join(&programs).join("postgres").is_file() {
-        println!("peers: fetching PostgreSQL {POSTGRESQL} (packages of Debian bookworm)");
+        println!("peers: fetching PostgreSQL {POSTGRESQL} from Debian bookworm");
         let aside = aside(&name)?;
         Apt::open("bookworm")?.unpack(POSTGRESQL, &PACKAGES, &aside)?;
         if !aside.join(&programs).join("postgres").is_file() {
-            return Err(format!("peers: the package {} holds no {programs}/postgres", PACKAGES[0]));
+            return Err(format!("peers: package {} does not contain {programs}/postgres", PACKAGES[0]));
         }
         into_place(&name)?;
     }
-    println!("peers: PostgreSQL {POSTGRESQL} is here: {}", folder(&name).join(&programs).display());
+    println!("peers: PostgreSQL {POSTGRESQL} is ready at {}", folder(&name).join(&programs).display());
     Ok(())
 }

@@ -1,23 +1,23 @@
-//! Prometheus, to which members' metrics and etcd's alert rules are shown.
+//! Fetches Prometheus, to test the members' metrics against etcd's alert rules.
 
 use super::apt::Apt;
 use super::{aside, folder, into_place};
 
 const VERSION: &str = "2.42.0";
 
-/// Puts Debian's Prometheus into `target/peers/prometheus-<version>`.
+/// Unpacks Debian's Prometheus into `target/peers/prometheus-<version>`.
 pub(super) fn fetch() -> Result<(), String> {
     let name = format!("prometheus-{VERSION}");
     let program = folder(&name).join("usr/bin/prometheus");
     if !program.is_file() {
-        println!("peers: fetching prometheus {VERSION} (package prometheus of Debian bookworm)");
+        println!("peers: fetching prometheus {VERSION} from Debian bookworm");
         let aside = aside(&name)?;
         Apt::open("bookworm")?.unpack(VERSION, &["prometheus"], &aside)?;
         if !aside.join("usr/bin/prometheus").is_file() {
-            return Err("peers: the package prometheus holds no usr/bin/prometheus".to_owned());
+            return Err("peers: package prometheus does not contain usr/bin/prometheus".to_owned());
         }
         into_place(&name)?;
     }
-    println!("peers: prometheus {VERSION} is here: {}", program.display());
+    println!("peers: prometheus {VERSION} is ready at {}", program.display());
     Ok(())
 }

@@ -1,16 +1,16 @@
-//! Client libraries from the Python Package Index, and programs that read what stands in docs/deploy.
+//! Fetches client libraries from PyPI, and tools that validate the manifests in docs/deploy.
 
 use super::{aside, folder, into_place};
 use crate::shell::{exists, quietly};
 use std::process::Command;
 
-/// A library, and what it needs, where `PYTHONPATH` finds it.
+/// A Python package and its dependencies, installed for use with `PYTHONPATH`.
 pub(crate) struct Library {
-    /// The folder in `target/peers`.
+    /// Directory name in `target/peers`.
     pub(crate) name: &'static str,
-    /// A file that shows that it is there.
+    /// A file whose presence indicates that the library is installed.
     pub(crate) shows: &'static str,
-    /// All that is installed, of exactly these versions.
+    /// All packages to install, with pinned versions.
     pub(crate) packages: &'static [&'static str],
 }
 
@@ -19,7 +19,7 @@ const LIBRARIES: [Library; 5] = [
     Library {
         name: "python-etcd3",
         shows: "etcd3/client.py",
-        // Its generated code is older than protobuf 4, and it retries as tenacity did before 7.
+        // etcd3's generated code predates protobuf 4, and its retry logic needs tenacity < 7.
         packages: &[
             "etcd3==0.12.0",
             "protobuf==3.20.3",
@@ -35,7 +35,7 @@ const LIBRARIES: [Library; 5] = [
         packages: &["aetcd==1.0.0", "protobuf==7.36.2", "grpcio==1.85.1", "typing_extensions==4.16.0"],
     },
     Library {
-        // Its last version in Python, which needs no engine to read a file.
+        // The last Python release, which parses a file without a container engine.
         name: "docker-compose",
         shows: "compose/__main__.py",
         packages: &[
@@ -61,7 +61,7 @@ const LIBRARIES: [Library; 5] = [
         ],
     },
     Library {
-        // Kubernetes' own schemas.
+        // Bundles the official Kubernetes schemas.
         name: "kubernetes-validate",
         shows: "kubernetes_validate/__main__.py",
         packages: &[
@@ -90,16 +90,16 @@ impl Library {
         if !folder(name).join(shows).is_file() {
             println!("peers: fetching {}", packages[0]);
             if !exists("python3") {
-                return Err(format!("peers: {name} needs python3 (3.8 or newer), and there is none on this machine"));
+                return Err(format!("peers: {name} requires python3 (3.8 or newer), which was not found"));
             }
             let aside = aside(name)?;
             let mut pip = Command::new("python3");
             pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--target"]);
             quietly(pip.arg(&aside).args(*packages))
-                .map_err(|why| format!("peers: {name} was not fetched; Debian's package of pip is python3-pip: {why}"))?;
+                .map_err(|why| format!("peers: cannot install {name} with pip (Debian: python3-pip): {why}"))?;
             into_place(name)?;
         }
-        println!("peers: {name} is here: {}", folder(name).display());
+        println!("peers: {name} is ready at {}", folder(name).display());
         Ok(())
     }
 }

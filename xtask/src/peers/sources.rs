@@ -1,27 +1,25 @@
-//! Which Debian mirror this machine uses, from its own apt configuration.
+//! Finds the host's Debian mirror in its apt configuration.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where packages come from and who must have signed them.
+/// A package mirror and the keyring that verifies it.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Mirror {
-    /// As apt's configuration has it.
     pub(super) uri: String,
-    /// The keys of Debian's archive.
     pub(super) keyring: PathBuf,
 }
 
-/// Where Debian's package of its own keys puts them.
+/// Default location of the Debian archive keyring.
 const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
-/// The mirror of Debian's main archive that this machine's apt is configured with.
+/// Returns the host's configured mirror of the main Debian archive.
 pub(super) fn debian_mirror() -> Result<Mirror, String> {
     let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
     let codename = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME=")).unwrap_or("").trim_matches('"');
     if !release.lines().any(|line| line.trim() == "ID=debian") {
-        return Err("peers: this machine is not a Debian, so its apt knows no mirror of Debian's packages".to_owned());
+        return Err("peers: cannot find a Debian mirror: this host does not run Debian".to_owned());
     }
     let found = files().iter().find_map(|path| {
         let text = fs::read_to_string(path).ok()?;
@@ -29,11 +27,11 @@ pub(super) fn debian_mirror() -> Result<Mirror, String> {
         entries.into_iter().find(|entry| entry.is_main_archive(codename))
     });
     let entry = found.ok_or_else(|| {
-        format!("peers: no entry of apt's sources names Debian's {codename} main, so no mirror of Debian is known")
+        format!("peers: cannot find a Debian mirror: apt's sources have no entry for {codename} main")
     })?;
     let keyring = entry.signed_by.map_or_else(|| PathBuf::from(KEYRING), PathBuf::from);
     if !keyring.is_file() {
-        return Err(format!("peers: Debian's keys are not at {}", keyring.display()));
+        return Err(format!("peers: Debian archive keyring not found at {}", keyring.display()));
     }
     Ok(Mirror { uri: entry.uri, keyring })
 }
@@ -86,7 +84,7 @@ fn one_line(text: &str) -> Vec<Source> {
     text.lines().filter_map(parse).collect()
 }
 
-/// Paragraphs of `Key: value` lines, apart by an empty line.
+/// Parses paragraphs of `Key: value` lines, separated by blank lines.
 fn deb822(text: &str) -> Vec<Source> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
     let paragraphs = lines.split(|line| line.trim().is_empty());
@@ -104,7 +102,7 @@ fn deb822(text: &str) -> Vec<Source> {
             uri: words("uris").into_iter().next()?,
             suites: words("suites"),
             components: words("components"),
-            // A key may also stand here in full; then the system's keyring serves.
+            // The key may also be inline. In that case, use the system keyring.
             signed_by: words("signed-by").into_iter().find(|value| value.starts_with('/')),
         })
     };

@@ -1,16 +1,16 @@
-//! Java ZooKeeper, two versions of it, and Curator: their jars and all that these need, on a classpath of their own.
+//! Fetches two versions of Java ZooKeeper, and Curator, each with its dependencies on a separate classpath.
 
 use super::apt::Apt;
 use super::{aside, folder, into_place};
 use std::fs;
 use std::path::Path;
 
-/// A folder of jars.
+/// A directory of jars.
 struct Bundle {
     name: &'static str,
     version: &'static str,
     suite: &'static str,
-    /// The package whose version counts, and what comes from the same source.
+    /// The packages specific to this bundle. The first must match `version`.
     packages: &'static [&'static str],
     jars: &'static [&'static str],
 }
@@ -33,7 +33,7 @@ const BUNDLES: [Bundle; 3] = [
     },
 ];
 
-/// What every one of them needs beside its own packages.
+/// Dependencies common to all bundles.
 const PACKAGES: [&str; 12] = [
     "libcommons-cli-java",
     "libcommons-io-java",
@@ -41,7 +41,7 @@ const PACKAGES: [&str; 12] = [
     "libjackson2-annotations-java",
     "libjackson2-core-java",
     "libjackson2-databind-java",
-    // The AdminServer's.
+    // For the AdminServer.
     "libjetty9-java",
     "libservlet-api-java",
     "libjctools-java",
@@ -50,7 +50,7 @@ const PACKAGES: [&str; 12] = [
     "libsnappy-java",
 ];
 
-/// Of slf4j's writers the simplest: to standard error, set by properties.
+/// Jars common to all bundles. slf4j-simple logs to stderr and is configured by system properties.
 const JARS: [&str; 28] = [
     "zookeeper",
     "zookeeper-jute",
@@ -86,25 +86,25 @@ pub(super) fn fetch() -> Result<(), String> {
     for bundle in &BUNDLES {
         let name = format!("{}-{}", bundle.name, bundle.version);
         if !folder(&name).join("classpath").is_file() {
-            println!("peers: fetching {} {} (packages of Debian {})", bundle.name, bundle.version, bundle.suite);
+            println!("peers: fetching {} {} from Debian {}", bundle.name, bundle.version, bundle.suite);
             let aside = aside(&name)?;
             let packages: Vec<&str> = bundle.packages.iter().chain(&PACKAGES).copied().collect();
             Apt::open(bundle.suite)?.unpack(bundle.version, &packages, &aside)?;
             write_classpath(&aside, bundle)?;
             into_place(&name)?;
         }
-        println!("peers: {} {} is here: {}", bundle.name, bundle.version, folder(&name).display());
+        println!("peers: {} {} is ready at {}", bundle.name, bundle.version, folder(&name).display());
     }
     Ok(())
 }
 
-/// A jar a line, relative to the folder.
+/// Writes one jar path per line, relative to `dir`.
 fn write_classpath(folder: &Path, bundle: &Bundle) -> Result<(), String> {
     let mut lines = String::new();
     for jar in bundle.jars.iter().chain(&JARS) {
         let path = format!("usr/share/java/{jar}.jar");
         if !folder.join(&path).is_file() {
-            return Err(format!("peers: the packages of {} {} hold no {path}", bundle.name, bundle.version));
+            return Err(format!("peers: the packages for {} {} do not contain {path}", bundle.name, bundle.version));
         }
         lines.push_str(&path);
         lines.push('\n');

@@ -1,16 +1,16 @@
-//! The state of the tracked files.
+//! Style checks for tracked files.
 
 use crate::shell::{read, root};
 use std::fs;
 use std::process::Command;
 
-/// A file is one idea; longer than this it has two.
+/// Maximum file length. A longer file likely covers more than one concept.
 const LINES_MAX: usize = 700;
 
-/// What must not stay in code. Apart, so that this file is not its own finding.
+/// Macros that must not be committed. Split with `concat!`, so that this file does not match.
 const LEFTOVERS: [&str; 3] = [concat!("todo", "!("), concat!("unimplemented", "!("), concat!("dbg", "!(")];
 
-/// Names of machines and folders that mean something to one machine only.
+/// Host names and paths that are specific to one machine.
 const PRIVATE: [&str; 8] = [
     concat!("deb", ".debian.org"),
     concat!("security", ".debian.org"),
@@ -22,7 +22,6 @@ const PRIVATE: [&str; 8] = [
     concat!("/hom", "e/"),
 ];
 
-/// Pages that a reader looks for.
 const PAGES: [&str; 7] =
     ["README.md", "ARCHITECTURE.md", "STYLE.md", "CONTRIBUTING.md", "CHANGELOG.md", "COMPATIBILITY.md", "LICENSE"];
 
@@ -34,11 +33,11 @@ pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
     }
     let tracked = read(Command::new("git").args(["ls-files"]).current_dir(root()))?;
     for path in tracked.lines().filter(|path| !path.ends_with("Cargo.lock")) {
-        // A file that was deleted and not yet committed, or that is no text.
+        // Skip uncommitted deletions and binary files.
         let Ok(text) = fs::read_to_string(root().join(path)) else { continue };
         for private in PRIVATE {
             if let Some(line) = text.lines().position(|line| line.contains(private)) {
-                wrong.push(format!("{path}:{} names {private}", line + 1));
+                wrong.push(format!("{path}:{} contains the machine-specific string {private}", line + 1));
             }
         }
         if path.ends_with(".rs") {
@@ -49,7 +48,7 @@ pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
     Ok(())
 }
 
-/// A file that no `mod` names is never compiled, and its tests never run.
+/// A file without a `mod` declaration is never compiled, and its tests never run.
 fn check_home(path: &str, wrong: &mut Vec<String>) {
     let Some((folder, name)) = path.strip_suffix(".rs").and_then(|path| path.rsplit_once('/')) else { return };
     if ["main", "lib", "mod"].contains(&name) {
@@ -58,29 +57,29 @@ fn check_home(path: &str, wrong: &mut Vec<String>) {
     let homes = ["/main.rs", "/lib.rs", "/mod.rs", ".rs"].map(|home| fs::read_to_string(root().join(format!("{folder}{home}"))));
     let homes: Vec<String> = homes.into_iter().flatten().collect();
     if !homes.is_empty() && !homes.iter().any(|home| home.contains(&format!("mod {name};"))) {
-        wrong.push(format!("{path}: no `mod {name};` stands in the file above it, so it is never compiled"));
+        wrong.push(format!("{path}: the parent module has no `mod {name};`, so the file is never compiled"));
     }
 }
 
 fn check_code(path: &str, text: &str, wrong: &mut Vec<String>) {
     let lines = text.lines().count();
     if lines > LINES_MAX {
-        wrong.push(format!("{path} has {lines} lines; a file is one idea of at most {LINES_MAX}"));
+        wrong.push(format!("{path} has {lines} lines, over the limit of {LINES_MAX}; split it"));
     }
     if !text.is_empty() && (!text.ends_with('\n') || text.ends_with("\n\n")) {
-        wrong.push(format!("{path} must end with one line end"));
+        wrong.push(format!("{path} must end with exactly one newline"));
     }
     for (number, line) in text.lines().enumerate() {
         for leftover in LEFTOVERS.iter().filter(|leftover| line.contains(**leftover)) {
-            wrong.push(format!("{path}:{} has {leftover}…)", number + 1));
+            wrong.push(format!("{path}:{} contains {leftover}…)", number + 1));
         }
         if line.ends_with([' ', '\t']) {
-            wrong.push(format!("{path}:{} ends with a space", number + 1));
+            wrong.push(format!("{path}:{} has trailing whitespace", number + 1));
         }
     }
     let name = path.rsplit('/').next().unwrap_or(path);
     if ["utils.rs", "util.rs", "common.rs", "helpers.rs", "misc.rs"].contains(&name) {
-        wrong.push(format!("{path}: name a file after its idea"));
+        wrong.push(format!("{path}: generic file name; name the file after its contents"));
     }
 }
 

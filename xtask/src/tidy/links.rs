@@ -1,4 +1,4 @@
-//! A relative link in a page leads to a file that is there, and to a heading that is in it.
+//! Checks that relative Markdown links point to existing files and headings.
 
 use crate::shell::{read, root};
 use std::collections::BTreeMap;
@@ -13,14 +13,14 @@ pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
     for (page, text) in &pages {
         for link in links(text) {
             if let Some(what) = missing(&pages, page, link) {
-                wrong.push(format!("{}: the link {link} leads to no {what}", page.display()));
+                wrong.push(format!("{}: broken link {link}: no such {what}", page.display()));
             }
         }
     }
     Ok(())
 }
 
-/// What a link leads to that is not there.
+/// Returns which part of a link's target is missing, if any.
 fn missing(pages: &BTreeMap<PathBuf, String>, page: &Path, link: &str) -> Option<&'static str> {
     let (file, heading) = link.split_once('#').map_or((link, None), |(file, heading)| (file, Some(heading)));
     let target = if file.is_empty() { page.to_owned() } else { plain(&page.parent()?.join(file)) };
@@ -31,7 +31,7 @@ fn missing(pages: &BTreeMap<PathBuf, String>, page: &Path, link: &str) -> Option
     heading.is_some_and(|heading| !known(heading)).then_some("heading")
 }
 
-/// Without `..`, as git names files.
+/// Resolves `..` components, to match the paths that git lists.
 fn plain(path: &Path) -> PathBuf {
     path.components().fold(PathBuf::new(), |mut plain, part| {
         if part == Component::ParentDir {
@@ -43,18 +43,18 @@ fn plain(path: &Path) -> PathBuf {
     })
 }
 
-/// Lines that are no code.
+/// Returns the lines outside indented code blocks.
 fn prose(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter(|line| !line.starts_with("    "))
 }
 
-/// Where the links lead that name no other place on the network.
+/// Returns the targets of all relative links.
 fn links(text: &str) -> Vec<&str> {
     let found = prose(text).flat_map(|line| line.split("](").skip(1)).filter_map(|rest| rest.split(')').next());
     found.filter(|link| !link.contains("://")).collect()
 }
 
-/// What the headings are called in links: small letters and digits, with `-` for a blank.
+/// Returns the heading anchors: lowercase letters and digits, with `-` for spaces.
 fn anchors(text: &str) -> Vec<String> {
     let headings = prose(text).filter(|line| line.starts_with('#'));
     let anchor = |line: &str| {

@@ -1,5 +1,5 @@
-//! docs/reference/ lists every method of etcd's services and every operation of ZooKeeper's protocol. What is written there is compared with
-//! the program by `tests/deployment/compatibility.rs`.
+//! Checks that docs/reference/ lists every etcd RPC and every ZooKeeper operation. `tests/deployment/compatibility.rs` verifies
+//! the entries against the binary.
 
 use crate::shell::root;
 use std::fs;
@@ -24,7 +24,7 @@ pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
     Ok(())
 }
 
-/// `Service.Method`, for each in a .proto file.
+/// Returns `Service.Method` for each RPC in a .proto file.
 fn methods(file: &str) -> Vec<String> {
     let mut service = "";
     let mut methods = Vec::new();

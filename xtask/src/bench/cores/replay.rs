@@ -1,17 +1,17 @@
-//! A load generator that costs next to nothing: it sends the same encoded reads again and again, and counts the answers.
+//! A minimal load generator that replays pre-encoded reads and counts the responses.
 //!
-//! A client library takes more processor time for a read than the server does. On cores that the two share, the library would be measured.
+//! A client library uses more CPU time per read than the server, so on shared cores it would dominate the measurement.
 
 use super::Product;
 use super::socket::Socket;
 use std::io::{Error, Read, Result, Write};
 use std::time::{Duration, Instant};
 
-/// Each connection has so many reads under way. Their answers fit into the server's buffer of 64 KiB, so none comes in two frames.
+/// Reads in flight per connection. Their responses fit in the server's 64 KiB buffer, so none is split across frames.
 const READS: usize = 128;
 const VALUE: [u8; 256] = [b'x'; 256];
 
-/// Kinds of frames and flags of HTTP/2 (RFC 9113 §6).
+/// HTTP/2 frame types and flags (RFC 9113 §6).
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -22,20 +22,20 @@ const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 const FRAME_HEAD: usize = 9;
 
-/// A connection with its own keys or its own node.
+/// A connection that reads a private set of keys or a private znode.
 pub(super) struct ReplayedConnection {
     product: Product,
     socket: Box<dyn Socket>,
-    /// The reads, encoded.
+    /// The encoded reads.
     requests: Vec<u8>,
-    /// etcd: where the frames in `requests` name their stream, and the last stream that was opened.
+    /// etcd only: offsets of the stream id fields in `requests`.
     stream_places: Vec<[usize; 2]>,
     stream: u32,
     received: Vec<u8>,
     filled: usize,
 }
 
-/// Reads over all connections for so long. Returns the number of answers.
+/// Replays reads on all connections for `duration`. Returns the number of responses.
 pub(super) fn replay(connections: &mut [ReplayedConnection], span: Duration) -> Result<usize> {
     let (begun, mut answers) = (Instant::now(), 0);
     connections.iter_mut().try_for_each(ReplayedConnection::send)?;
@@ -43,7 +43,7 @@ pub(super) fn replay(connections: &mut [ReplayedConnection], span: Duration) -> 
         let goes_on = begun.elapsed() < span;
         for connection in &mut *connections {
             if connection.receive(READS)? != READS {
-                return Err(Error::other("a read was answered without its value"));
+                return Err(Error::other("a read response did not contain the value"));
             }
             answers += READS;
             if goes_on {
@@ -57,7 +57,7 @@ pub(super) fn replay(connections: &mut [ReplayedConnection], span: Duration) -> 
 }
 
 impl ReplayedConnection {
-    /// Writes what it will read under `name`.
+    /// Creates the data to be read under `name` and encodes the reads.
     pub(super) fn open(product: Product, socket: Box<dyn Socket>, name: &str) -> Result<ReplayedConnection> {
         let (requests, stream_places, received) = (Vec::new(), Vec::new(), vec![0; 256 << 10]);
         let mut it = ReplayedConnection { product, socket, requests, stream_places, stream: 1, received, filled: 0 };
@@ -69,12 +69,12 @@ impl ReplayedConnection {
     }
 
     fn prepare_etcd(&mut self, name: &str) -> Result<()> {
-        // Headers are sent once and then named by their place in the table, as Go's client does (RFC 7541 §6).
+        // Headers are sent once and then referenced by HPACK table index, as Go's client does (RFC 7541 §6).
         let remembered = |name: &str, value: &str| [&[0x40][..], &with_u8_length(name), &with_u8_length(value)].concat();
         let [put, range] = ["Put", "Range"].map(|method| remembered(":path", &format!("/etcdserverpb.KV/{method}")));
         let (post, kind) = ([0x83, 0x86], remembered("content-type", "application/grpc"));
         let key = |number: usize| [&[0x0a][..], &with_u8_length(&format!("{name}/{number:010}"))].concat();
-        // A window of 2 GB lasts for more answers than a connection gets in a run.
+        // A 2 GB flow-control window is enough for a whole run.
         let window = frame(WINDOW_UPDATE, 0, &2_000_000_000_u32.to_be_bytes());
         self.socket.write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, &[]), &window].concat())?;
         for number in 0..READS {
@@ -116,7 +116,7 @@ impl ReplayedConnection {
         self.receive(count).map(drop)
     }
 
-    // This and `receive` run for each request, in a crate that is not optimized. So they use plain indexes.
+    // This and `receive` are on the hot path of an unoptimized crate, so they use plain indexing.
     fn send(&mut self) -> Result<()> {
         let (requests, places) = (&mut self.requests[..], &self.stream_places[..]);
         let mut call = 0;
@@ -130,7 +130,7 @@ impl ReplayedConnection {
         self.socket.write_all(&self.requests)
     }
 
-    /// Waits for so many answers. Returns how many of them were long enough to hold the value.
+    /// Waits for `missing` responses. Returns how many were long enough to contain the value.
     fn receive(&mut self, mut missing: usize) -> Result<usize> {
         let (is_etcd, mut with_value) = (self.product == Product::Etcd, 0);
         let head = if is_etcd { FRAME_HEAD } else { 4 };
@@ -141,14 +141,14 @@ impl ReplayedConnection {
             }
             let (bytes, mut at) = (&self.received[..self.filled], 0);
             while at + head <= bytes.len() {
-                // Both lengths are below 64 KiB here; HTTP/2's has three bytes, ZooKeeper's four.
+                // The length field is three bytes in HTTP/2 and four in ZooKeeper, but all lengths here are below 64 KiB.
                 let low = if is_etcd { at + 2 } else { at + 3 };
                 let length = (bytes[low - 1] as usize) << 8 | bytes[low] as usize;
                 if at + head + length > bytes.len() {
                     break;
                 }
                 if is_etcd && matches!(bytes[at + 3], RST_STREAM | GOAWAY) {
-                    return Err(Error::other("the server refused a call"));
+                    return Err(Error::other("the server rejected a call"));
                 }
                 missing -= (!is_etcd || (bytes[at + 3] == HEADERS && bytes[at + 4] & END_STREAM != 0)) as usize;
                 with_value += (length > VALUE.len() && (!is_etcd || bytes[at + 3] == DATA)) as usize;
@@ -161,17 +161,17 @@ impl ReplayedConnection {
     }
 }
 
-/// A frame of HTTP/2. It names stream 0 until `send` writes a call's stream there.
+/// Encodes an HTTP/2 frame with stream id 0. `send` fills in the id of each call.
 fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
     [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags, 0, 0, 0, 0], payload].concat()
 }
 
-/// Bytes behind a length of four bytes.
+/// Prefixes `bytes` with a 4-byte length.
 fn with_u32_length(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_be_bytes(), bytes].concat()
 }
 
-/// A text behind a length of one byte.
+/// Prefixes `text` with a 1-byte length.
 fn with_u8_length(text: &str) -> Vec<u8> {
     [&[text.len() as u8], text.as_bytes()].concat()
 }

@@ -19,7 +19,7 @@ pub(super) trait Socket: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Socket for T {}
 
-/// Writes a self-signed [`KEY_STORE`] into the folder. Returns the settings of a client that trusts it.
+/// Writes a self-signed [`KEY_STORE`] into `dir` and returns a client configuration that trusts it.
 pub(super) fn certify(folder: &Path) -> Result<Arc<ClientConfig>> {
     let arguments = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=server \
         -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE";
@@ -27,7 +27,7 @@ pub(super) fn certify(folder: &Path) -> Result<Arc<ClientConfig>> {
     fs::write(folder.join(KEY_STORE), &pem)?;
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(pem.as_bytes()).map_err(Error::other)?).map_err(Error::other)?;
-    #[expect(deprecated, reason = "the server has this provider, too")]
+    #[expect(deprecated, reason = "the server uses the same provider")]
     let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(Error::other)?;
     let mut config = builder.with_root_certificates(roots).with_no_client_auth();
@@ -44,7 +44,7 @@ pub(super) fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> Result<B
     Ok(Box::new(StreamOwned::new(connection, ReadAhead(BufReader::with_capacity(64 << 10, socket)))))
 }
 
-/// rustls reads 4 KiB at a time. A system call for each would take much of the cores that the generator shares.
+/// Buffers reads. rustls reads 4 KiB at a time, and a system call for each would take too much CPU time on shared cores.
 struct ReadAhead(BufReader<TcpStream>);
 
 impl Read for ReadAhead {
