@@ -1,4 +1,4 @@
-//! libFuzzer's way to every target: the first byte says to which.
+//! libFuzzer entry point for all targets. The first input byte selects the target.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! The `msgapp` stream: however its bytes are cut, the same messages come out, and nothing panics.
+//! The `msgapp` stream decoder must not panic, and its output must not depend on chunk boundaries.
 
 use consensus::NodeId;
 use etcd_wire::peer::{ReceivedMessage, msgapp::Decoder};

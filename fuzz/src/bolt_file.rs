@@ -1,9 +1,9 @@
-//! A file of bbolt's: whatever it holds, its rows come in order and end, or the damage is named.
+//! For any bbolt file, iteration must yield ordered keys and terminate, or report corruption.
 
 use bytes::Bytes;
 use etcd_migrate::bolt::{BoltFile, Bucket, Value};
 
-/// Buckets in buckets are read as far as that.
+/// Maximum depth of nested buckets to visit.
 const DEPTH: usize = 3;
 
 pub(crate) fn run(data: &[u8]) {

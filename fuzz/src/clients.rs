@@ -1,4 +1,4 @@
-//! What a ZooKeeper client says: what is understood is written as it is understood, and what is refused can be answered.
+//! ZooKeeper client requests. Accepted requests must round-trip, and rejected ones must still allow an error reply.
 
 use bytes::{Bytes, BytesMut};
 use znodes::WriteOp;
@@ -14,13 +14,13 @@ pub(crate) fn run(data: &[u8]) {
         assert_eq!(ConnectRequest::decode(&again.freeze().slice(4..)), Ok(request));
     }
     let Ok(call) = RequestWithHeader::decode(&frame, LIMIT) else { return };
-    // The other side: what a server might answer.
+    // Also decode the input as a server reply.
     let _ = decode(&frame, |_| Some(call.op));
     if matches!(call.request, RequestBody::Refused(_) | RequestBody::Write(WriteOp::Refused { .. })) {
         return;
     }
     let mut again = BytesMut::new();
     call.encode(&mut again);
-    // Characters that are none grow when they are replaced.
+    // Invalid UTF-8 expands when it is replaced with U+FFFD.
     assert_eq!(RequestWithHeader::decode(&again.freeze().slice(4..), 3 * LIMIT), Ok(call));
 }

@@ -1,4 +1,4 @@
-//! A data file whose bytes rot: a start refuses it, or every answer is what it was, or a fault is found before an answer leaves.
+//! A corrupt data file must fail to open, return the original responses, or report an error before any response is sent.
 
 use crate::keys::{apply, command, everything};
 use crate::memory::MemoryDisk;
@@ -13,11 +13,11 @@ const LOG: LogOptions = LogOptions { segment_bytes: 8 << 10, step_bytes: 1 << 10
 const DATA: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 const FILE: &str = "data/keyspace.data";
 
-/// A member, and what it answers. All that it has came as a peer's snapshot, so that its log is empty.
+/// A member's disk and its expected responses. All data was installed from a peer's snapshot, so the log is empty.
 static MEMBER: LazyLock<(MemoryDisk, Vec<AnswerOrError>)> = LazyLock::new(|| {
     let disk = MemoryDisk::new();
-    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("a blank folder") };
-    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DATA).expect("a disk in memory");
+    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("expected an empty data directory") };
+    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DATA).expect("create keyspace");
     let mut chance = Chance::new(1);
     for number in 0..200 {
         let command = command(&mut chance, number, store.machine.revision());
@@ -29,17 +29,18 @@ static MEMBER: LazyLock<(MemoryDisk, Vec<AnswerOrError>)> = LazyLock::new(|| {
         chunks.push(chunk);
     }
     store.machine.end_snapshot(cursor);
-    let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).expect("a snapshot that was just made");
-    drop(sealed.install(&mut store.log).expect("a disk in memory"));
+    let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).expect("receive snapshot");
+    drop(sealed.install(&mut store.log).expect("install snapshot"));
     drop(store);
-    let Ok(BlankOrKeyspaceFolder::Member(store)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("a member") };
+    let Ok(BlankOrKeyspaceFolder::Member(store)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("expected an initialized data directory") };
     let answers = everything(&store.machine);
     assert!(keyspace::ReadValues::is_whole(store.machine.values()));
     drop(store);
     (disk, answers)
 });
 
-/// Each wound: where in the file, in steps of its size, how far behind that, and the bytes; or the file is cut there.
+/// Applies the mutations in `data`. Each has a coarse offset scaled to the file size, a fine offset, a length and the new bytes.
+/// Length 255 truncates the file instead.
 fn wound(content: &mut Vec<u8>, mut data: &[u8]) {
     while let [high, low, fine, length, rest @ ..] = data {
         let (bytes, rest) = rest.split_at(rest.len().min(usize::from(length & 31)));

@@ -1,12 +1,11 @@
-//! Entries of the log: what is understood can be written again and means the same, and the state machine takes all of it, in any
-//! order, and can be taken apart and put together again afterwards.
+//! Decoded log entries must round-trip. The state machine must apply them in any order and then survive a snapshot and restore.
 
 use bytes::Bytes;
 use consensus::{EntryKind, Position, Restore, StateMachine};
 use etcd_wire::codec::{decode_data, encode};
 use keyspace::{Command, Keyspace};
 
-/// Each entry behind its kind and a length of one byte.
+/// Splits the input into entries, each prefixed with a kind byte and a length byte.
 fn entries(mut data: &[u8]) -> Vec<(EntryKind, Bytes)> {
     let mut entries = Vec::new();
     while let [kind, length, rest @ ..] = data {
@@ -25,7 +24,7 @@ fn restored(keyspace: &mut Keyspace) -> Keyspace {
         chunks.push(chunk);
     }
     keyspace.end_snapshot(cursor);
-    Keyspace::restore(&mut chunks.into_iter()).expect("what was written a moment ago")
+    Keyspace::restore(&mut chunks.into_iter()).expect("restore snapshot")
 }
 
 pub(crate) fn run(data: &[u8]) {
@@ -38,7 +37,7 @@ pub(crate) fn run(data: &[u8]) {
             continue;
         };
         if !matches!(command, Command::Unsupported(_)) {
-            let again = decode_data(kind, &encode(decoded.id.unwrap_or(7), &command)).expect("what was written a moment ago");
+            let again = decode_data(kind, &encode(decoded.id.unwrap_or(7), &command)).expect("decode re-encoded entry");
             assert_eq!(again.command.as_ref(), Some(&command));
         }
         let _ = keyspace.apply(position, command, &mut Vec::new());

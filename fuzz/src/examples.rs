@@ -1,4 +1,4 @@
-//! Bytes that make sense to each target: what original members, servers and clients were heard to say, and what we write ourselves.
+//! Seed corpora: traffic captured from upstream servers and clients, and output of our own encoders.
 
 use crate::memory::MemoryDisk;
 use crate::{keys, ledger};
@@ -32,13 +32,13 @@ const QUORUM: [&[u8]; 4] = [
     include_bytes!("../../crates/zookeeper/wire/tests/captured/quorum-2-leader.bin"),
     include_bytes!("../../crates/zookeeper/wire/tests/captured/quorum-2-learner.bin"),
 ];
-/// Java's records, one a line: its name, and its bytes in hexadecimal.
+/// Records serialized by Java, one per line: a name, then hex bytes.
 const RECORDS: &str = include_str!("../../crates/zookeeper/wire/tests/captured/records-3.9.3.txt");
 
-/// Some targets are fed in pieces, and take their size, less one, from a byte in front.
+/// Prefix byte for targets that read in chunks. It holds the chunk size minus one.
 const SIZE: u8 = 30;
 
-/// What stands behind lengths of `N` bytes.
+/// Splits `bytes` into frames with `N`-byte big-endian length prefixes.
 fn pieces<const N: usize>(mut bytes: &[u8]) -> Vec<Vec<u8>> {
     let mut pieces = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<N>() {
@@ -50,7 +50,7 @@ fn pieces<const N: usize>(mut bytes: &[u8]) -> Vec<Vec<u8>> {
     pieces
 }
 
-/// Each behind these bytes, which the target takes for itself.
+/// Prepends the target's control bytes to each example.
 fn behind(head: &[u8], all: &[&[u8]]) -> Vec<Vec<u8>> {
     all.iter().map(|bytes| [head, bytes].concat()).collect()
 }
@@ -58,23 +58,23 @@ fn behind(head: &[u8], all: &[&[u8]]) -> Vec<Vec<u8>> {
 fn records(names: &str) -> Vec<Vec<u8>> {
     let records = RECORDS.lines().filter_map(|line| line.split_once(' ')).filter(|(name, _)| name.starts_with(names));
     let byte = |hex: &[u8]| u8::from_str_radix(str::from_utf8(hex).ok()?, 16).ok();
-    records.map(|(_, hex)| hex.as_bytes().chunks(2).map(|hex| byte(hex).expect("two digits")).collect()).collect()
+    records.map(|(_, hex)| hex.as_bytes().chunks(2).map(|hex| byte(hex).expect("valid hex")).collect()).collect()
 }
 
 pub(crate) fn appends() -> Vec<Vec<u8>> {
     behind(&[SIZE], &[APPENDS])
 }
 
-/// A small bucket within a row, and one of a few pages.
+/// One inline bucket and one that spans several pages.
 pub(crate) fn bolt_file() -> Vec<Vec<u8>> {
-    let mut writer = etcd_migrate::bolt::Writer::new(Cursor::new(Vec::new())).expect("memory has room");
+    let mut writer = etcd_migrate::bolt::Writer::new(Cursor::new(Vec::new())).expect("create writer");
     for (name, rows) in [("few", 3u8), ("many", 12)] {
-        writer.bucket(name.as_bytes()).expect("memory has room");
+        writer.bucket(name.as_bytes()).expect("create bucket");
         for row in 0..rows {
-            writer.put(&[row + 1], &[row; 900][..usize::from(rows) * 75]).expect("memory has room");
+            writer.put(&[row + 1], &[row; 900][..usize::from(rows) * 75]).expect("write row");
         }
     }
-    vec![writer.finish().expect("memory has room").into_inner()]
+    vec![writer.finish().expect("finish file").into_inner()]
 }
 
 pub(crate) fn clients() -> Vec<Vec<u8>> {
@@ -95,7 +95,7 @@ pub(crate) fn entries() -> Vec<Vec<u8>> {
     (0..20).map(history).chain([access()]).collect()
 }
 
-/// Users and roles are made, rights are judged from then on, and somebody uses his.
+/// A history that creates a user and a role, enables auth, and issues authenticated requests.
 fn access() -> Vec<u8> {
     let (root, key) = (|| Bytes::from_static(b"root"), || Bytes::from_static(b"k"));
     let permission = Permission { kind: PermissionKind::ReadWrite, key: key(), range_end: Bytes::from_static(b"\0") };
@@ -111,14 +111,14 @@ fn access() -> Vec<u8> {
         Command::By(Caller { user: root(), revision: 5 }, Box::new(Command::Auth(AuthRequest::RoleDelete { name: key() }))),
     ];
     let entries = (1..).zip(&commands).map(|(number, command)| encode(number, command));
-    entries.flat_map(|entry| [&[1, u8::try_from(entry.len()).expect("a short one")], &entry[..]].concat()).collect()
+    entries.flat_map(|entry| [&[1, u8::try_from(entry.len()).expect("entry length fits in u8")], &entry[..]].concat()).collect()
 }
 
 pub(crate) fn frames() -> Vec<Vec<u8>> {
     behind(&[SIZE], &[MESSAGES])
 }
 
-/// The beginning of a log, with an entry; and rows of a file.
+/// The start of a WAL with one entry, and rows of a backend file.
 pub(crate) fn go_member() -> Vec<Vec<u8>> {
     let records: [(u8, &[u8]); 5] =
         [(4, &[]), (1, &[8, 7, 16, 9]), (5, &[]), (2, &[8, 0, 16, 2, 24, 1, 34, 1, b'x']), (3, &[8, 2, 16, 7, 24, 1])];
@@ -134,8 +134,8 @@ pub(crate) fn go_member() -> Vec<Vec<u8>> {
     vec![[1].into_iter().chain(log).collect(), [3].into_iter().chain(rows).collect()]
 }
 
-/// A client's first frames: settings, and two requests, of which the second speaks of headers of the first. In one example they have to be
-/// mended.
+/// A client's first frames: SETTINGS and two requests, the second referencing the first's HPACK entries. One example has a
+/// malformed `:authority` that must be repaired.
 pub(crate) fn headers() -> Vec<Vec<u8>> {
     let frame = |kind: u8, flags: u8, stream: u8, payload: &[u8]| {
         [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream], payload].concat()
@@ -175,7 +175,7 @@ pub(crate) fn questions() -> Vec<Vec<u8>> {
     all
 }
 
-/// A keyspace of some commands, as its snapshot.
+/// Returns the snapshot of a keyspace built from random commands.
 fn keyspace(commands: u64) -> Vec<u8> {
     let mut keyspace = Keyspace::<MemoryValues>::new();
     let mut chance = Chance::new(1);
@@ -189,7 +189,7 @@ fn keyspace(commands: u64) -> Vec<u8> {
     chunks.concat()
 }
 
-/// The snapshot as it is; and its frames, which the target gives a checksum that is right, whatever is in them.
+/// A raw snapshot, and its frames alone, for which the target computes a valid checksum.
 pub(crate) fn snapshot() -> Vec<Vec<u8>> {
     let whole = keyspace(40);
     let mut framed = vec![SIZE, 0];
@@ -205,23 +205,23 @@ pub(crate) fn snapshot() -> Vec<Vec<u8>> {
     vec![[&[SIZE, 1], &whole[..]].concat(), framed]
 }
 
-/// The head of a keyspace at revision 3, and the marks of two changes.
+/// The header of a keyspace at revision 3, and the mark rows of two changes.
 pub(crate) fn rows() -> Vec<Vec<u8>> {
     let mut machine = Keyspace::<MemoryValues>::new();
     for key in ["a", "b"] {
         let _ = keys::apply(&mut machine, Command::Put(PutRequest { key: key.into(), ..PutRequest::default() }));
     }
     let mut cursor = machine.begin_snapshot();
-    let whole = machine.snapshot_chunk(&mut cursor, 1).expect("a head");
+    let whole = machine.snapshot_chunk(&mut cursor, 1).expect("header chunk");
     machine.end_snapshot(cursor);
-    let length = u32::from_le_bytes(whole[21..25].try_into().expect("four bytes")) as usize;
+    let length = u32::from_le_bytes(whole[21..25].try_into().expect("4-byte length")) as usize;
     let mark = |key: &[u8], revision: i64| {
         let mut row = Vec::new();
         let kv = KeyValue { key: Bytes::copy_from_slice(key), create_revision: revision, version: 1, ..KeyValue::default() };
         encode_mark(&KeyChange::Put(kv), &mut row);
         row
     };
-    // Each step is one more than the revisions that it goes on.
+    // Each step byte is the revision increment plus one.
     let pieces = [whole[..25 + length].to_vec(), vec![3, 0], mark(b"a", 2), vec![2, 0], mark(b"b", 3)];
     vec![pieces.iter().flat_map(|piece| [&[piece.len() as u8], &piece[..]].concat()).collect()]
 }
@@ -246,13 +246,13 @@ pub(crate) fn watches() -> Vec<Vec<u8>> {
     vec![asks.iter().flat_map(|ask| [&[ask.len() as u8], &ask[..]].concat()).collect()]
 }
 
-/// From a leader, and from files: of our own, and packed by Java.
+/// A snapshot streamed by a leader, a file written by Quorate, and a Snappy file written by Java.
 pub(crate) fn zookeeper_snapshot() -> Vec<Vec<u8>> {
     let position = Position::new(1, 7);
     let stream = ledger::stream(position, &[(Position::new(1, 6), 1), (position, 2)]);
     let disk = MemoryDisk::new();
-    drop(ledger::open(&disk.disk(), ledger::SMALL).expect("a disk in memory"));
-    let own = disk.files("version-2").into_iter().find(|path| path.contains("snapshot.")).expect("a start writes one");
+    drop(ledger::open(&disk.disk(), ledger::SMALL).expect("open store"));
+    let own = disk.files("version-2").into_iter().find(|path| path.contains("snapshot.")).expect("initial snapshot exists");
     let packed = include_bytes!("../../crates/zookeeper/storage/tests/java_files/snapshot.17.snappy");
     vec![[&[3, SIZE], &stream[8..]].concat(), [&[0, 0], &disk.bytes(&own)[..]].concat(), [&[2, 0], &packed[..]].concat()]
 }

@@ -1,4 +1,4 @@
-//! What a Go member left: its log, the snapshots of its old store, and the rows of its file. Nothing in them stops us but with an error.
+//! Go etcd's on-disk formats: WAL, v2 store snapshots and backend rows. Invalid input must produce an error, never a panic.
 
 use bytes::Bytes;
 use consensus::Position;
@@ -17,14 +17,14 @@ pub(crate) fn run(data: &[u8]) {
     }
 }
 
-/// A segment is read to its end, or damage is found; either way, it ends.
+/// Reading a segment must terminate, either at its end or with a corruption error.
 fn read(bytes: &[u8]) {
     for is_last in [false, true] {
         let (mut reader, mut segment) = (WalReader::default(), SegmentReader::new(bytes, bytes.len() as u64, is_last));
         let mut records = 0;
         while let Ok(Some(record)) = reader.next(&mut segment) {
             records += 1;
-            assert!(records <= bytes.len(), "each record takes bytes");
+            assert!(records <= bytes.len(), "reader makes no progress");
             if let Record::Entry(entry) = record {
                 assert!(entry.position >= Position::ZERO && entry.data.len() <= bytes.len());
             }
@@ -32,7 +32,7 @@ fn read(bytes: &[u8]) {
     }
 }
 
-/// Records of these types and lengths, with the checksums that no fuzzer finds by itself.
+/// Builds WAL records from `(type, length, payload)` input, adding valid checksums that a fuzzer would not find.
 pub(crate) fn framed(mut data: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut sum = 0;
@@ -55,7 +55,7 @@ pub(crate) fn framed(mut data: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Rows, each the number of its bucket, the length of its key and of its value, and both.
+/// Parses the input as rows: bucket index, key length, value length, key and value.
 fn rows(mut data: &[u8]) {
     let mut contents = BackendStateWithoutKeys::default();
     while let [bucket, key, value, rest @ ..] = data {

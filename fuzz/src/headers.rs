@@ -1,4 +1,4 @@
-//! A connection of HTTP/2: whatever a client sends, and however its bytes are cut, the connection ends when the client has left.
+//! An HTTP/2 connection must terminate when the client disconnects, for any input and any chunk boundaries.
 
 use bytes::Bytes;
 use http::Response;
@@ -16,10 +16,10 @@ const SETTINGS: ConnectionSettings =
     ConnectionSettings { stream_window: 65_535, connection_window: 65_535, streams_max: 4, head_bytes_max: 1_000, pings: None };
 
 thread_local! {
-    static RUNTIME: RefCell<Runtime> = RefCell::new(Builder::new_current_thread().enable_time().build().expect("a runtime"));
+    static RUNTIME: RefCell<Runtime> = RefCell::new(Builder::new_current_thread().enable_time().build().expect("build runtime"));
 }
 
-/// Bytes that arrive in pieces of one size, with a pause after each.
+/// A reader that yields fixed-size chunks and returns `Pending` between them.
 struct Pieces {
     bytes: VecDeque<u8>,
     size: usize,
@@ -40,7 +40,7 @@ impl AsyncRead for Pieces {
     }
 }
 
-/// Answers each request with its body.
+/// Echoes each request's headers and body.
 fn echo() -> Service {
     Box::new(|head, body, responder| {
         Box::pin(async move {
@@ -53,7 +53,7 @@ fn echo() -> Service {
     })
 }
 
-/// What was wrong with the bytes, if anything.
+/// Serves a connection that receives `bytes`, and returns its error, if any.
 async fn fault(bytes: &[u8], size: usize) -> Option<String> {
     let socket = join(Pieces { bytes: bytes.iter().copied().collect(), size, pauses: false }, sink());
     Connection::new(Box::new(socket), SETTINGS, echo()).await.err().map(|error| error.to_string())
@@ -64,7 +64,7 @@ pub(crate) fn run(data: &[u8]) {
     RUNTIME.with_borrow(|runtime| {
         runtime.block_on(async {
             let faults = [fault(bytes, usize::MAX).await, fault(bytes, usize::from(*size) + 1).await];
-            // Window sizes and stream states depend on how far calls have come; all else on the bytes alone.
+            // Flow control and stream state errors depend on handler progress. All other errors depend only on the input.
             if !faults
                 .iter()
                 .flatten()

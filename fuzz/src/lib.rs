@@ -1,7 +1,7 @@
-//! Bytes that nobody sane sends, in search of a panic.
+//! Fuzz targets for code that reads untrusted input.
 //!
-//! A target takes any bytes. `tests/noise.rs` gives it damaged examples, in every run of the tests and for as long as it is told;
-//! libFuzzer (`cargo xtask fuzz`) looks for bytes that reach code which none has reached before.
+//! Each target accepts arbitrary bytes. `tests/noise.rs` feeds it mutated examples for a configurable time in every test run.
+//! `cargo xtask fuzz` runs coverage-guided fuzzing with libFuzzer.
 
 #![forbid(unsafe_code)]
 // The unit tests of files included by path belong to their own crates.
@@ -38,7 +38,7 @@ mod wounds;
 mod zookeeper_log;
 mod zookeeper_snapshot;
 
-// Disks and histories that the storage's tests use, too.
+// In-memory disk and history generators, shared with the storage tests.
 #[path = "../../crates/etcd/storage/tests/keys/mod.rs"]
 mod keys;
 #[path = "../../crates/zookeeper/storage/tests/ledger/mod.rs"]
@@ -48,18 +48,16 @@ mod memory;
 
 pub use noise::damaged;
 
-/// Something that reads bytes from outside.
+/// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// What it is called.
     pub name: &'static str,
-    /// Reads them. Panics if it does something wrong.
+    /// Processes one input. Panics if it finds a bug.
     pub run: fn(&[u8]),
-    /// Bytes that make sense, to begin with. None where noise makes as much sense.
+    /// Returns the seed corpus, which is empty if random bytes work equally well.
     pub examples: fn() -> Vec<Vec<u8>>,
 }
 
-/// All of them.
 pub const TARGETS: [Target; 26] = [
     Target { name: "appends", run: appends::run, examples: examples::appends },
     Target { name: "bolt_file", run: bolt_file::run, examples: examples::bolt_file },

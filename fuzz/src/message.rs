@@ -1,4 +1,4 @@
-//! raftpb.Message: what is understood is written as it is understood, by the length that was announced.
+//! A decoded `raftpb.Message` must round-trip, and its encoding must match `encoded_len`.
 
 use bytes::BytesMut;
 use consensus::NodeId;
@@ -9,7 +9,7 @@ use raft::Body;
 pub(crate) fn run(data: &[u8]) {
     let Ok(ReceivedMessage::Message(mut envelope)) = decode(NodeId(2), data) else { return };
     match envelope.message.body {
-        // These speak beside the terms, whatever their senders say.
+        // These messages are encoded without a term, even if the sender set one.
         Body::Propose { .. } | Body::ReadIndex { .. } => envelope.message.term = 0,
         _ => {}
     }
@@ -17,7 +17,7 @@ pub(crate) fn run(data: &[u8]) {
     encode(&envelope, &mut bytes);
     assert_eq!(bytes.len(), encoded_len(&envelope));
     match (decode(NodeId(2), &bytes), &envelope) {
-        // A heartbeat from nobody to nobody is what shows that a connection lives.
+        // A heartbeat from id 0 to id 0 is the link heartbeat.
         (Ok(ReceivedMessage::LinkHeartbeat), Envelope { from: NodeId(0), to: NodeId(0), .. }) => {}
         (again, _) => {
             if matches!(envelope.message.body, Body::TransferLeadership { .. }) {

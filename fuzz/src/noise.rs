@@ -1,14 +1,14 @@
-//! Inputs: examples with wounds, and noise.
+//! Generates fuzz inputs by mutating examples or random bytes.
 
 use consensus::Chance;
 
-/// No input is longer than this, or than the longest example.
+/// Maximum input size, unless the example being mutated is longer.
 const BYTES_MAX: usize = 4096;
 
-/// Numbers at which lengths and counts turn.
+/// Boundary values for length and count fields.
 const NUMBERS: [u32; 9] = [0, 1, 0x7f, 0x80, 0xff, 0xffff, 0x7fff_ffff, 0x8000_0000, 0xffff_ffff];
 
-/// An example that was damaged, or noise.
+/// Returns a mutated example or, occasionally, random bytes.
 pub fn damaged(chance: &mut Chance, examples: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = match pick(chance, examples) {
         Some(example) if !chance.one_in(1, 10) => example.clone(),
@@ -31,7 +31,7 @@ fn noise(chance: &mut Chance, longest: u64) -> Vec<u8> {
     (0..=chance.below(longest)).map(|_| chance.draw() as u8).collect()
 }
 
-/// Somewhere in `bytes`, its end included.
+/// Returns a random offset in `0..=bytes.len()`.
 fn place(chance: &mut Chance, bytes: &[u8]) -> usize {
     chance.below(bytes.len() as u64 + 1) as usize
 }
@@ -40,7 +40,7 @@ fn damage(chance: &mut Chance, bytes: &mut Vec<u8>, examples: &[Vec<u8>]) {
     let at = place(chance, bytes);
     let end = at + place(chance, &bytes[at..]).min(64);
     let (end, new) = match chance.below(7) {
-        // Cut out, doubled, or something else instead.
+        // Delete, duplicate or replace a range.
         0 => (end, Vec::new()),
         1 => (end, bytes[at..end].repeat(2)),
         2 => (end, noise(chance, 16)),
@@ -48,7 +48,7 @@ fn damage(chance: &mut Chance, bytes: &mut Vec<u8>, examples: &[Vec<u8>]) {
             let other = pick(chance, examples).map_or(&[][..], Vec::as_slice);
             (end, other[place(chance, other)..].to_vec())
         }
-        // As long as before, so that what lies behind is still understood.
+        // Overwrite in place, so that the following bytes still parse.
         4 => {
             let number = NUMBERS[chance.below(NUMBERS.len() as u64) as usize];
             let number = if chance.one_in(1, 2) { number.to_be_bytes() } else { number.to_le_bytes() };

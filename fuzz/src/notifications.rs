@@ -1,4 +1,4 @@
-//! The election port: greetings and notifications, and the texts of configurations that come with them.
+//! The election port: initial messages, notifications and their embedded configuration strings.
 
 use bytes::BytesMut;
 use zookeeper_wire::config::Ensemble;
@@ -22,7 +22,7 @@ pub(crate) fn run(data: &[u8]) {
             assert_eq!(ensemble.to_string().parse(), Ok(ensemble));
         }
         let again = encode(&heard.notification, &configuration).slice(4..);
-        let again = notification(&again).expect("we said it");
+        let again = notification(&again).expect("decode re-encoded notification");
         assert_eq!((again.notification, again.configuration), (heard.notification, Some(configuration)));
     }
     if let Ok(text) = std::str::from_utf8(data)

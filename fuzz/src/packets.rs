@@ -1,4 +1,4 @@
-//! The quorum port: however its bytes are cut, the same packets come out, and what is understood is written as it is understood.
+//! The quorum port: decoding must not depend on chunk boundaries, and decoded packets must round-trip.
 
 use bytes::{Bytes, BytesMut};
 use zab::Packet;
@@ -23,7 +23,7 @@ fn all(bytes: &[u8], size: usize) -> (Vec<ReceivedPacket>, bool) {
     (all, true)
 }
 
-/// How much of `bytes` is a snapshot; `None` if it is none.
+/// Scans for the end of a snapshot. Returns the body length, bytes consumed and whether it is complete, or `None` if invalid.
 fn scanned(bytes: &[u8], size: usize) -> Option<(usize, usize, bool)> {
     let mut scanner = SnapshotEndFinder::new(LIMIT);
     let (mut body, mut used) = (0, 0);
@@ -60,7 +60,7 @@ pub(crate) fn run(data: &[u8]) {
             None => speaker.encode(&received.packet),
         };
         let mut again = BytesMut::from(&said[..]);
-        let again = decode(&mut again, LIMIT).expect("we said it").expect("a whole packet");
+        let again = decode(&mut again, LIMIT).expect("decode re-encoded packet").expect("complete packet");
         assert_eq!(again.packet, received.packet);
     }
 }

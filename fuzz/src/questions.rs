@@ -1,5 +1,4 @@
-//! What members ask each other beside Raft, and answer: leases in protobuf, checksums and membership in JSON. What is understood is
-//! written as it is understood.
+//! Non-Raft peer requests and responses: leases in protobuf, checksums and membership in JSON. Decoded values must round-trip.
 
 use etcd_wire::json::{self, HashKvAnswer, HashKvQuestion, Member, Versions};
 use etcd_wire::pb::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
@@ -16,8 +15,8 @@ fn protobuf<M: Message + Default + PartialEq + Debug>(data: &[u8]) {
 }
 
 fn text<T: DeserializeOwned + Serialize + PartialEq + Debug>(data: &[u8]) {
-    if let Ok(value) = json::from_slice::<T>("an input", data) {
-        assert_eq!(json::from_slice::<T>("our own", json::to_string(&value).as_bytes()), Ok(value));
+    if let Ok(value) = json::from_slice::<T>("fuzz input", data) {
+        assert_eq!(json::from_slice::<T>("re-encoded value", json::to_string(&value).as_bytes()), Ok(value));
     }
 }
 

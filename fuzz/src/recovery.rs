@@ -1,4 +1,4 @@
-//! A log whose bytes rot: a start refuses it, or finds a log to go on from, and finds the same at the next start.
+//! A corrupt WAL must either fail to open or recover to a writable log that has the same entries after the next restart.
 
 use crate::memory::MemoryDisk;
 use crate::wounds::wound;
@@ -10,11 +10,11 @@ use storage::{FileSystem, Identity, Log, LogOptions};
 const IDENTITY: Identity = Identity(*b"cluster1member01");
 const OPTIONS: LogOptions = LogOptions { segment_bytes: 2 << 10, step_bytes: 512, record_bytes: 300 };
 
-/// A log of a few segments, with a truncation in it.
+/// A log with several segments and one truncation.
 static LOG: LazyLock<MemoryDisk> = LazyLock::new(|| {
     let disk = MemoryDisk::new();
-    disk.create_dir("").expect("a disk in memory");
-    let mut log = Log::create(&disk.disk(), OPTIONS, IDENTITY, Position::ZERO, Promise::default()).expect("a disk in memory");
+    disk.create_dir("").expect("create dir");
+    let mut log = Log::create(&disk.disk(), OPTIONS, IDENTITY, Position::ZERO, Promise::default()).expect("create log");
     let mut after = Position::ZERO;
     for ticket in 1..60 {
         if ticket == 40 {
@@ -22,7 +22,7 @@ static LOG: LazyLock<MemoryDisk> = LazyLock::new(|| {
         }
         after = write(&mut log, ticket, after, 1 + ticket / 20);
     }
-    log.close().expect("a disk in memory");
+    log.close().expect("close log");
     disk
 });
 
@@ -31,8 +31,8 @@ fn write(log: &mut Log, ticket: u64, after: Position, term: u64) -> Position {
     let entry = Entry { position, kind: EntryKind::Command, data: Bytes::from(vec![ticket as u8; 40]) };
     let promise = Promise { epoch: term, committed: after.index.saturating_sub(2), ..Promise::default() };
     let append = Append { after, entries: vec![entry] };
-    log.write(&[Persist { ticket: Ticket(ticket), promise: Some(promise), append: Some(append) }]).expect("a disk in memory");
-    log.sync().expect("a disk in memory");
+    log.write(&[Persist { ticket: Ticket(ticket), promise: Some(promise), append: Some(append) }]).expect("write log");
+    log.sync().expect("sync log");
     position
 }
 
@@ -41,8 +41,8 @@ fn entries(log: &Log) -> Vec<Entry> {
     let mut all = Vec::new();
     let mut next = log.base().index + 1;
     while next <= log.last().index {
-        let read = reader.read(next, log.last().index, 1000).expect("what a start has looked at");
-        assert!(!read.is_empty(), "entry {next} of {} is gone", log.last());
+        let read = reader.read(next, log.last().index, 1000).expect("recovered entries are readable");
+        assert!(!read.is_empty(), "entry {next} of {} is missing", log.last());
         next += read.len() as u64;
         all.extend(read);
     }
@@ -60,8 +60,8 @@ pub(crate) fn run(data: &[u8]) {
         return;
     }
     write(&mut log, 1000, last, term);
-    log.close().expect("a disk in memory");
-    let log = Log::open(&disk.disk(), OPTIONS, IDENTITY).expect("what was mended a moment ago");
+    log.close().expect("close log");
+    let log = Log::open(&disk.disk(), OPTIONS, IDENTITY).expect("reopen repaired log");
     let again = entries(&log);
     assert_eq!(again[..again.len() - 1], found);
 }

@@ -1,4 +1,4 @@
-//! Rows of a data file: a machine that is made of them is one, whatever they say.
+//! Data file rows: any state machine built from them must be usable.
 
 use bytes::Bytes;
 use consensus::StateMachine;
@@ -6,7 +6,7 @@ use keyspace::row::{decode_change, encode_change, encode_mark};
 use keyspace::varint::{put_varint, take_varint};
 use keyspace::{KeyspaceBuilder, MemoryValues, Query, Revision};
 
-/// The next piece, after its length.
+/// Takes the next length-prefixed chunk.
 fn piece<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (&length, rest) = data.split_first()?;
     let (piece, rest) = rest.split_at(rest.len().min(usize::from(length)));

@@ -1,4 +1,4 @@
-//! A keyspace's snapshot: what is accepted is a keyspace whose own snapshot is accepted, too, and tells the same.
+//! Keyspace snapshots: any restored keyspace must survive another snapshot and restore unchanged.
 
 use bytes::Bytes;
 use consensus::{Restore, StateMachine};
@@ -19,8 +19,7 @@ fn taken(keyspace: &mut Keyspace) -> Vec<u8> {
     bytes
 }
 
-/// A snapshot of these frames, each given as its kind, its length and its content, with the head and the checksum that no fuzzer
-/// finds by itself.
+/// Builds a snapshot from `(kind, length, content)` frames, adding the header and a valid checksum that a fuzzer would not find.
 fn framed(mut data: &[u8]) -> Vec<u8> {
     let mut bytes = HEAD.to_vec();
     while let [kind, length, rest @ ..] = data {
@@ -43,13 +42,13 @@ fn checksum(bytes: &[u8]) -> u32 {
     })
 }
 
-/// What every snapshot begins with.
+/// The header common to all snapshots.
 static HEAD: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let bytes = taken(&mut Keyspace::new());
     bytes[..HEAD_BYTES].to_vec()
 });
 
-/// The magic word and the version.
+/// Size of the magic string and the version.
 const HEAD_BYTES: usize = 20;
 
 pub(crate) fn run(data: &[u8]) {
@@ -61,6 +60,6 @@ pub(crate) fn run(data: &[u8]) {
     let Some(mut keyspace) = whole else { return };
     let _ = keyspace.read(Query::HashKv { revision: 0 });
     let bytes = taken(&mut keyspace);
-    let mut again = restore(&bytes, 7).expect("what was written a moment ago");
+    let mut again = restore(&bytes, 7).expect("restore re-encoded snapshot");
     assert_eq!(taken(&mut again), bytes);
 }

@@ -1,4 +1,4 @@
-//! ZooKeeper's transactions: what is understood is written as it is understood.
+//! Decoded ZooKeeper transactions must round-trip.
 
 use bytes::Bytes;
 use znodes::Change;
@@ -13,7 +13,8 @@ pub(crate) fn run(data: &[u8]) {
     if let Change::CloseSession { paths } = &txn.change
         && paths.iter().all(String::is_empty)
     {
-        // Two nodes without names look like no list and a digest, which there is; nodes without names there are not.
+        // A list of two empty paths is indistinguishable from an absent list followed by a digest. Only the latter occurs in
+        // practice.
         return;
     }
     assert_eq!(decode(&encode(&txn)), Ok(txn));

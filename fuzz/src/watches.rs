@@ -1,4 +1,4 @@
-//! What a client says on a stream of watches, in whatever order: the watches stay sound, and pieces of an answer are the answer.
+//! Watch requests in any order must preserve the dispatcher's invariants, and fragments must reassemble to the original response.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position, StateMachine};
@@ -58,7 +58,7 @@ pub(crate) fn run(data: &[u8]) {
             Ok(Some(RequestUnion::CancelRequest(request))) => watches.cancel(STREAM, request.watch_id),
             Ok(Some(RequestUnion::ProgressRequest(_))) => watches.request_progress(STREAM),
             Ok(None) => {}
-            // What cannot be understood ends the stream; here the rest is tried all the same.
+            // The server closes the stream on a decode error, but the fuzzer continues with the remaining input.
             Err(_) => {}
         }
         if let Some(command) = commands.next() {
@@ -66,14 +66,14 @@ pub(crate) fn run(data: &[u8]) {
             let _ = machine.apply(next, command.clone(), &mut Vec::new());
         }
         watches.advance(Instant::ZERO, &machine);
-        assert!(watches.replay(&machine).is_none(), "everything is in memory");
+        assert!(watches.replay(&machine).is_none(), "replay should not need the disk");
         watches.check();
         let mut taken = 0;
         for (_, response) in watches.responses() {
             taken += response.weight();
             let mut bytes = BytesMut::new();
             let response = watch_response(HEADER, &response);
-            response.encode(&mut bytes).expect("memory grows");
+            response.encode(&mut bytes).expect("buffer grows as needed");
             check(response, usize::from(*length));
         }
         watches.took(STREAM, taken);

@@ -1,8 +1,9 @@
-//! Damage to the files of a folder.
+//! Corrupts the files of an in-memory directory.
 
 use crate::memory::MemoryDisk;
 
-/// Each wound: which file, where, how many bytes, and the bytes. File 128 and above are cut instead.
+/// Applies the mutations in `data`. Each has a file index, an offset, a length and the new bytes. A file index of 128 or more
+/// truncates the file instead.
 pub(crate) fn wound(disk: &MemoryDisk, folder: &str, mut data: &[u8]) {
     let files = disk.files(folder);
     while let [file, high, low, length, rest @ ..] = data {

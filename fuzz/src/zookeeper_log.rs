@@ -1,5 +1,5 @@
-//! A log in ZooKeeper's format whose bytes rot, whoever wrote it: a start refuses it, or finds a history to go on from, and finds the
-//! same at the next start.
+//! A corrupt ZooKeeper transaction log, whether written by Java or Quorate, must either fail to open or recover to a writable
+//! history that survives the next restart.
 
 use crate::ledger::{entry, fill, log_lines, open, persist, stream};
 use crate::memory::MemoryDisk;
@@ -10,12 +10,12 @@ use zookeeper_storage::{OpenedStoreParts, Options};
 
 const OPTIONS: Options = Options { preallocate_bytes: 2 << 10, step_bytes: 512, batch_bytes: 512, ..crate::ledger::SMALL };
 
-/// A server with a few log files, a change of epochs, and snapshots.
+/// A data directory with several log files, epoch changes and snapshots.
 static SERVER: LazyLock<MemoryDisk> = LazyLock::new(|| {
     let disk = MemoryDisk::new();
     let mut lines = Vec::new();
     for start in 0..3 {
-        let mut store = open(&disk.disk(), OPTIONS).expect("a disk in memory");
+        let mut store = open(&disk.disk(), OPTIONS).expect("open store");
         for number in 1..20 {
             let last = store.log.last();
             let next =
@@ -23,13 +23,13 @@ static SERVER: LazyLock<MemoryDisk> = LazyLock::new(|| {
             lines.push(write(&mut store, next, start * 100 + number));
         }
         let position = store.log.last();
-        let writer = store.snapshots.take(position).expect("a disk in memory");
-        let sealed = fill(writer, &stream(position, &lines)).expect("a disk in memory").finish().expect("a disk in memory");
-        let durable = sealed.publish().expect("a disk in memory");
+        let writer = store.snapshots.take(position).expect("begin snapshot");
+        let sealed = fill(writer, &stream(position, &lines)).expect("write snapshot").finish().expect("finish snapshot");
+        let durable = sealed.publish().expect("publish snapshot");
         if start == 1 {
-            store.log.cut(&durable).expect("a disk in memory");
+            store.log.cut(&durable).expect("compact log");
         }
-        store.log.close().expect("a disk in memory");
+        store.log.close().expect("close log");
     }
     disk
 });
@@ -37,8 +37,8 @@ static SERVER: LazyLock<MemoryDisk> = LazyLock::new(|| {
 fn write(store: &mut OpenedStoreParts, position: Position, number: u64) -> crate::ledger::Line {
     let promise = Promise { epoch: position.epoch, current: position.epoch, ..Promise::default() };
     let append = Append { after: store.log.last(), entries: vec![entry(position, number, 30)] };
-    store.log.write(&[persist(number, Some(promise), Some(append))]).expect("a disk in memory");
-    store.log.sync().expect("a disk in memory");
+    store.log.write(&[persist(number, Some(promise), Some(append))]).expect("write log");
+    store.log.sync().expect("sync log");
     (position, number)
 }
 
@@ -53,8 +53,8 @@ pub(crate) fn run(data: &[u8]) {
         return;
     }
     found.push(write(&mut store, Position::new(epoch, 1), 9_999));
-    store.log.close().expect("a disk in memory");
+    store.log.close().expect("close log");
     drop((store.lock, store.journal));
-    let again = log_lines(&open(&disk.disk(), OPTIONS).expect("what was mended a moment ago"), 1_000);
+    let again = log_lines(&open(&disk.disk(), OPTIONS).expect("reopen repaired store"), 1_000);
     assert!(found.ends_with(&again) && again.last() == found.last());
 }

@@ -1,5 +1,5 @@
-//! A snapshot in ZooKeeper's format: from a leader, who may send anything, and from a file, which may hold anything. What arrives whole
-//! is read back as it came.
+//! ZooKeeper snapshots with arbitrary content, streamed by a leader or read from a file. A completely received snapshot must read
+//! back unchanged.
 
 use crate::memory::MemoryDisk;
 use consensus::{NodeId, Position};
@@ -19,22 +19,22 @@ fn all(mut reader: SnapshotReader) -> Option<Vec<u8>> {
 pub(crate) fn run(data: &[u8]) {
     let [form, size, bytes @ ..] = data else { return };
     let disk = MemoryDisk::new();
-    disk.create_dir("").expect("a disk in memory");
+    disk.create_dir("").expect("create dir");
     if let Some(name) = NAMES.get(usize::from(*form) % 4) {
         disk.put(&format!("version-2/{name}"), bytes);
         let _ = crate::ledger::open(&disk.disk(), crate::ledger::SMALL);
         return;
     }
-    let store = crate::ledger::open(&disk.disk(), crate::ledger::SMALL).expect("a disk in memory");
+    let store = crate::ledger::open(&disk.disk(), crate::ledger::SMALL).expect("open store");
     let position = Position::new(1, 7);
-    let mut receiving = store.snapshots.receive(NodeId(2), position).expect("a disk in memory");
+    let mut receiving = store.snapshots.receive(NodeId(2), position).expect("begin receiving snapshot");
     let mut taken = 0;
     for piece in bytes.chunks(usize::from(*size).max(1)) {
         let Ok(progress) = receiving.write(piece) else { return };
         taken += progress.taken;
         if progress.whole {
-            let sealed = receiving.finish().expect("a disk in memory");
-            let read = all(sealed.read().expect("a disk in memory")).expect("what was sealed a moment ago");
+            let sealed = receiving.finish().expect("finish snapshot");
+            let read = all(sealed.read().expect("open snapshot")).expect("read sealed snapshot");
             assert_eq!(read[..8], position.zxid().to_be_bytes());
             assert_eq!(read[8..], bytes[..taken]);
             return;
