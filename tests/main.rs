@@ -2,7 +2,7 @@
 //!
 //! The `originals` modules need the servers and clients that `cargo xtask peers` fetches.
 
-#![allow(unreachable_pub, missing_docs, reason = "modules of one program")]
+#![allow(unreachable_pub, missing_docs, reason = "modules of a single test binary")]
 
 mod deployment;
 mod etcd;

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::UNIX_EPOCH;
 
 const METRIC: &str = "quorate_client_certificate_expiry_timestamp_seconds";
-/// The lifetime in days, and the warning.
+/// Certificate lifetime in days, and the expected warning.
 const CASES: [(i64, Option<&str>); 3] = [(-1, Some("own.pem expired on")), (3, Some("own.pem expires on")), (90, None)];
 
 fn issue(pki: &Pki, days: i64) -> String {

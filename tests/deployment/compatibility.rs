@@ -1,5 +1,5 @@
-//! docs/reference/ is kept to its word: the pages are what the binary writes, every method is called, and metrics and admin commands are
-//! those that servers show.
+//! Verifies docs/reference/: the pages match the generator's output, and the listed RPCs, metrics and admin commands match
+//! running servers.
 
 use crate::support::zookeeper::{Ensemble, Kind as Server};
 use crate::support::{Cluster, Kind, http_get, wait};
@@ -13,32 +13,32 @@ use tonic::transport::Channel;
 use tonic::{Code, Request};
 use tonic_prost::ProstCodec;
 
-/// How long a method has to refuse.
+/// Time to wait for an RPC to return `Unimplemented`.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 fn reference() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference")
 }
 
-/// The rows of a page's tables whose first cell is a name, each as its cells.
+/// Returns the cells of each table row that starts with a name in backticks.
 fn rows(page: &str) -> Vec<Vec<String>> {
-    let text = fs::read_to_string(reference().join(page)).expect("a page");
+    let text = fs::read_to_string(reference().join(page)).expect("read page");
     let cells = |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().replace('`', "")).collect();
     text.lines().filter(|line| line.starts_with("| `")).map(cells).collect()
 }
 
-/// The method's name and its state, as the page has them.
+/// Maps each documented method to its support level.
 fn methods() -> BTreeMap<String, String> {
     let methods: BTreeMap<_, _> = rows("etcd-rpcs.md")
         .into_iter()
         .filter(|row| row[0].contains('.') && !row[0].starts_with('/'))
         .map(|row| (row[0].clone(), row[1].clone()))
         .collect();
-    assert!(methods.len() > 40, "the page lists etcd's methods: {methods:?}");
+    assert!(methods.len() > 40, "too few methods parsed from the page: {methods:?}");
     methods
 }
 
-/// The package in which etcd has this service.
+/// The protobuf package of a service.
 fn package(service: &str) -> &'static str {
     match service {
         "Lock" => "v3lockpb",
@@ -48,30 +48,30 @@ fn package(service: &str) -> &'static str {
     }
 }
 
-/// What the member answers to an empty message: for every method of etcd's that is a message, too.
+/// Calls a method with an empty message, which decodes as any request type.
 async fn call(channel: Channel, name: &str) -> Result<(), tonic::Status> {
-    let (service, method) = name.split_once('.').expect("service and method");
-    let path = format!("/{}.{service}/{method}", package(service)).parse().expect("a path");
+    let (service, method) = name.split_once('.').expect("name has the form Service.Method");
+    let path = format!("/{}.{service}/{method}", package(service)).parse().expect("valid path");
     let mut client = tonic::client::Grpc::new(channel);
-    client.ready().await.expect("a member that listens");
-    // A message without a field is one of every type; and read as one, an answer is passed over, whatever is in it.
+    client.ready().await.expect("channel is ready");
+    // `StatusRequest` has no fields, so it is a valid encoding of any request and decodes any response.
     let codec: ProstCodec<StatusRequest, StatusRequest> = ProstCodec::default();
     let answer = client.server_streaming(Request::new(StatusRequest::default()), path, codec);
-    // Some answer only when something happens: whoever has nothing to say against the request is built.
+    // Some methods block until an event occurs. A method that does not reject the request counts as supported.
     tokio::time::timeout(PATIENCE, answer).await.map_or(Ok(()), |answer| answer.map(|_| ()))
 }
 
 #[test]
 fn what_is_not_built_says_so_and_everything_else_does_not() {
     let cluster = Cluster::start(&[Kind::Quorate]);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     runtime.block_on(async {
-        let endpoint = Channel::from_shared(cluster.members[0].client.clone()).expect("a URL");
-        let channel = endpoint.connect().await.expect("a member that listens");
+        let endpoint = Channel::from_shared(cluster.members[0].client.clone()).expect("valid URL");
+        let channel = endpoint.connect().await.expect("connect to member");
         for (name, state) in methods() {
             let answer = call(channel.clone(), &name).await;
             let unimplemented = answer.as_ref().is_err_and(|status| status.code() == Code::Unimplemented);
-            assert_eq!(unimplemented, state.starts_with("not built"), "{name} is {state:?}, and answers {answer:?}");
+            assert_eq!(unimplemented, state.starts_with("not supported"), "{name} is documented as {state:?}, but returned {answer:?}");
             if let (true, Err(status)) = (unimplemented, answer) {
                 assert!(status.message().contains("COMPATIBILITY.md"), "{name}: {}", status.message());
             }
@@ -81,23 +81,23 @@ fn what_is_not_built_says_so_and_everything_else_does_not() {
 
 #[test]
 fn the_reference_is_what_the_binary_writes() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let written =
-        Command::new(env!("CARGO_BIN_EXE_quorate")).arg("reference").arg(folder.path()).status().expect("the binary runs");
+        Command::new(env!("CARGO_BIN_EXE_quorate")).arg("reference").arg(folder.path()).status().expect("run quorate reference");
     assert!(written.success());
     let pages = |folder: &Path| -> BTreeMap<String, String> {
-        let files = fs::read_dir(folder).expect("a folder").flatten();
-        files.map(|file| (file.file_name().to_string_lossy().into(), fs::read_to_string(file.path()).expect("a page"))).collect()
+        let files = fs::read_dir(folder).expect("read directory").flatten();
+        files.map(|file| (file.file_name().to_string_lossy().into(), fs::read_to_string(file.path()).expect("read page"))).collect()
     };
     let (expected, found) = (pages(folder.path()), pages(&reference()));
-    assert!(expected.keys().eq(found.keys()), "docs/reference/ has other pages than {:?}", expected.keys());
+    assert!(expected.keys().eq(found.keys()), "docs/reference/ should contain exactly {:?}", expected.keys());
     for (name, text) in &expected {
-        assert!(found[name] == *text, "docs/reference/{name} is out of date; `cargo xtask fix` writes it");
+        assert!(found[name] == *text, "docs/reference/{name} is out of date; run `cargo xtask fix`");
     }
     for (command, page) in [("flag-table", "etcd-flags.md"), ("key-table", "zookeeper-keys.md")] {
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg(command).output().expect("the binary runs");
-        let table = String::from_utf8(output.stdout).expect("text");
-        assert!(table.contains("| built |") && found[page].ends_with(&table), "{page} ends with what {command} prints");
+        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg(command).output().expect("run quorate");
+        let table = String::from_utf8(output.stdout).expect("valid UTF-8");
+        assert!(table.contains("| supported |") && found[page].ends_with(&table), "{page} should end with the output of {command}");
     }
 }
 
@@ -105,13 +105,13 @@ fn the_reference_is_what_the_binary_writes() {
 fn a_member_shows_the_metrics_of_the_reference() {
     let cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--metrics=extensive", "--quota-backend-bytes=1000000000"], &[]);
     let member = &cluster.members[0].client;
-    http_get(member, "/readyz").expect("an answer");
+    http_get(member, "/readyz").expect("GET /readyz");
     let asked = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["get", "key", "--endpoints", member]).output();
-    asked.expect("the binary runs");
+    asked.expect("run quorate get");
     let known = rows("etcd-metrics.md");
     let mut shown = BTreeMap::new();
-    // Some are there from the first answer of a peer, or the first request, on.
-    wait("the metrics that need no mishap", || {
+    // Some metrics appear only after the first peer response or client request.
+    wait("all unconditional metrics to appear", || {
         let text = http_get(member, "/metrics").unwrap_or_default();
         let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         shown = types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect();
@@ -120,7 +120,7 @@ fn a_member_shows_the_metrics_of_the_reference() {
         })
     });
     for (name, kind) in shown {
-        assert!(known.iter().any(|row| row[0] == name && row[1] == kind), "crates/quorate/src/reference lacks {name}, a {kind}");
+        assert!(known.iter().any(|row| row[0] == name && row[1] == kind), "{kind} {name} is missing from crates/tools/reference");
     }
 }
 
@@ -129,31 +129,31 @@ fn a_zookeeper_server_shows_the_metrics_and_commands_of_the_reference() {
     let ensemble = Ensemble::start(&[Server::Quorate; 3]);
     let leader = &ensemble.servers[ensemble.leader()];
     let known = rows("zookeeper-metrics.md");
-    let text = leader.say("mntr").expect("an answer");
+    let text = leader.say("mntr").expect("mntr response");
     let shown: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
     let of_leaders = known.iter().filter(|row| !row[2].starts_with("observer only") && !row[2].starts_with("with TLS"));
     let expected = of_leaders.map(|row| if row[1] == "summary" { format!("avg_{}", row[0]) } else { row[0].clone() });
     let missing: Vec<String> = expected.filter(|name| !shown.contains(name.as_str())).collect();
-    assert!(missing.is_empty(), "the leader does not show {missing:?}");
+    assert!(missing.is_empty(), "leader does not export {missing:?}");
     let is_known = |name: &str| {
         let part = name.split_once('_').map_or("", |(_, rest)| rest);
         known.iter().any(|row| row[0] == name || (row[1] == "summary" && row[0] == part))
     };
     let more: Vec<&str> = shown.into_iter().filter(|name| !is_known(name)).collect();
-    assert_eq!(more, ["peer_state", "server_state", "version"], "the others are in crates/quorate/src/reference");
+    assert_eq!(more, ["peer_state", "server_state", "version"], "metrics are missing from crates/tools/reference");
 
-    let config = fs::read_to_string(leader.dir.with_extension("cfg")).expect("its zoo.cfg");
-    let port = config.lines().find_map(|line| line.strip_prefix("admin.serverPort=")).expect("a port");
+    let config = fs::read_to_string(leader.dir.with_extension("cfg")).expect("read zoo.cfg");
+    let port = config.lines().find_map(|line| line.strip_prefix("admin.serverPort=")).expect("admin.serverPort is set");
     let admin = format!("http://127.0.0.1:{port}");
-    let list = http_get(&admin, "/commands").expect("an answer");
+    let list = http_get(&admin, "/commands").expect("GET /commands");
     let commands: Vec<Vec<String>> = rows("zookeeper-commands.md").into_iter().filter(|row| row.len() == 3).collect();
     let linked: Vec<&str> =
         list.lines().filter_map(|line| line.strip_prefix("<a href=\"/commands/")?.split('"').next()).collect();
     assert!(linked.iter().eq(commands.iter().map(|row| &row[0])), "the server lists {linked:?}");
-    // Those for which one has to log in have tests of their own.
-    for row in commands.iter().filter(|row| !row[2].contains("with a login")) {
+    // Commands that require authentication are tested separately.
+    for row in commands.iter().filter(|row| !row[2].contains("requires authentication")) {
         for name in row[1].split(", ").filter(|name| !name.is_empty()) {
-            let answer = http_get(&admin, &format!("/commands/{name}")).expect("an answer");
+            let answer = http_get(&admin, &format!("/commands/{name}")).expect("admin command response");
             assert!(answer.contains(&format!("\"command\" : \"{}\"", row[0])), "{name}: {answer}");
         }
     }
@@ -162,14 +162,14 @@ fn a_zookeeper_server_shows_the_metrics_and_commands_of_the_reference() {
 #[test]
 fn every_alert_asks_for_metrics_of_the_reference_and_is_explained_in_the_manual() {
     let docs = reference().join("..");
-    let text = |name: String| fs::read_to_string(docs.join(name)).expect("a file");
-    let asked = regex::Regex::new(r"\b(\w+)\{\w*job").expect("a good pattern");
+    let text = |name: String| fs::read_to_string(docs.join(name)).expect("read file");
+    let asked = regex::Regex::new(r"\b(\w+)\{\w*job").expect("valid regex");
     for system in ["etcd", "zookeeper"] {
         let (rules, manual) = (text(format!("prometheus/{system}-alerts.yml")), text(format!("{system}/monitoring.md")));
         let known: BTreeSet<String> = rows(&format!("{system}-metrics.md")).into_iter().map(|row| row[0].clone()).collect();
         for name in asked.captures_iter(&rules).map(|found| found[1].to_owned()).filter(|name| name != "up") {
             let family = ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));
-            assert!(known.contains(&name) || family.is_some_and(|family| known.contains(family)), "no metric {name}");
+            assert!(known.contains(&name) || family.is_some_and(|family| known.contains(family)), "undocumented metric {name}");
         }
         let alerts: BTreeSet<&str> = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
         assert!(alerts.len() > 8, "{alerts:?}");
@@ -186,10 +186,10 @@ fn every_alert_links_to_an_existing_procedure() {
         let directory = format!("docs/{product}/");
         let monitoring = read(&format!("{directory}monitoring.md"));
         for rule in read(&format!("docs/prometheus/{product}-alerts.yml")).split("- alert: ").skip(1) {
-            let alert = rule.lines().next().expect("an alert name");
+            let alert = rule.lines().next().expect("alert name");
             let url = rule.lines().find_map(|line| line.trim().strip_prefix("runbook_url: "));
             let url = url.unwrap_or_else(|| panic!("{alert} has no runbook_url"));
-            let (path, anchor) = url.split_once('#').expect("a link to a heading");
+            let (path, anchor) = url.split_once('#').expect("runbook_url has an anchor");
             let page = read(path).to_lowercase();
             let mut headings = page.lines().filter_map(|line| line.strip_prefix('#')?.split_once(' '));
             assert!(headings.any(|(_, title)| title.replace(' ', "-") == anchor), "{alert}: {url} does not exist");

@@ -1,5 +1,5 @@
-//! What README.md and docs/commands.md tell their readers to type does what they say; and no page names a command that there is not. What
-//! needs the original clients is in `originals`.
+//! Runs the commands in README.md and docs/commands.md, and checks that every command mentioned in the docs exists. Commands that
+//! need the upstream clients are tested in `originals`.
 
 use crate::support::pages::{Shell, commands, page, pages};
 use crate::support::{free_pattern, said, wait};
@@ -7,21 +7,21 @@ use regex::Regex;
 use serde_json::Value;
 use std::process::Command;
 
-/// Commands of README.md that are not typed here, and why.
+/// Prefixes of the README.md commands to skip, with reasons.
 const LEFT_OUT: [(&str, &str); 4] = [
     ("cargo xtask test", "runs this test"),
-    ("export ETCDCTL_ENDPOINTS", "is for etcdctl, beside the originals"),
-    ("etcdctl", "is tested beside the originals"),
-    ("zkCli.sh", "is tested beside the originals"),
+    ("export ETCDCTL_ENDPOINTS", "is for etcdctl, which is tested in `originals`"),
+    ("etcdctl", "is tested in `originals`"),
+    ("zkCli.sh", "is tested in `originals`"),
 ];
 
-/// Whether a command is one of those; if so, says so.
+/// Returns whether `line` is on the skip list, and prints the reason if so.
 pub fn is_left_out(page: &str, line: &str, reasons: &[(&str, &str)]) -> bool {
     let reason = reasons.iter().find(|(begin, _)| line.starts_with(begin));
-    reason.inspect(|(_, why)| println!("{page}: not run: {line}\n    because it {why}")).is_some()
+    reason.inspect(|(_, why)| println!("{page}: skipped: {line}\n    because it {why}")).is_some()
 }
 
-/// A watch tells nothing before something happens, so nobody knows when it has begun.
+/// Repeats `change` until the watch reports it, because a watch prints nothing when it is established.
 fn see_a_change(shell: &mut Shell, change: &str) {
     wait("the watch to see a change", || {
         shell.run(&format!("quorate {change}"));
@@ -34,7 +34,7 @@ fn the_readme_can_be_typed() {
     let text = page("README.md");
     let mut shell = Shell::open(&text);
     shell.replace("target/release/quorate", "quorate");
-    // What cargo would build is there already.
+    // The binary is already built.
     let port = |shell: &Shell, address: &str| shell.here(address).replace("127.0.0.1:", "");
     let (etcd, zookeeper) = (port(&shell, "127.0.0.1:2379"), port(&shell, "127.0.0.1:2181"));
     shell.replace("cargo run --release -- dev --zookeeper", &format!("quorate dev --json --zookeeper --base-port {zookeeper}"));
@@ -46,10 +46,10 @@ fn the_readme_can_be_typed() {
             "cargo run --release -- dev" => {
                 shell.go("dev", line);
                 let told = shell.wait_for("dev", "\n");
-                let ready: Value = serde_json::from_str(told.lines().next().expect("a line")).expect("JSON");
-                let members = ready["members"].as_array().expect("members");
-                let leader = members.iter().find(|member| member["name"] == ready["leader"]).expect("a leader");
-                // The page names a process of its own.
+                let ready: Value = serde_json::from_str(told.lines().next().expect("first output line")).expect("valid JSON");
+                let members = ready["members"].as_array().expect("`members` is an array");
+                let leader = members.iter().find(|member| member["name"] == ready["leader"]).expect("leader is a member");
+                // The README uses a placeholder for the PID.
                 shell.replace("PID_OF_THE_LEADER", &leader["pid"].to_string());
             }
             "cargo run --release -- dev --zookeeper" => {
@@ -65,14 +65,14 @@ fn the_readme_can_be_typed() {
             line => {
                 let told = shell.run(line);
                 assert!(!line.ends_with("get greeting") || told.contains("hello"), "{line}: {told}");
-                // Also if the page has killed the member that was asked.
+                // The watch must continue even if an earlier command killed its member.
                 if watched && line.contains(" put ") {
-                    shell.wait_for("watch", line.rsplit(' ').next().expect("a value"));
+                    shell.wait_for("watch", line.rsplit(' ').next().expect("put has a value"));
                 }
             }
         }
     }
-    assert!(ran >= 9 && watched, "the page has {ran} commands that can be tested; are they shown in another way now?");
+    assert!(ran >= 9 && watched, "found {ran} testable commands; has the page's format changed?");
 }
 
 #[test]
@@ -100,13 +100,13 @@ fn the_page_of_commands_can_be_typed() {
             shell.run(&line.replace("--for 60", "--for 1"));
         }
     }
-    assert!(ran >= 6, "the page has {ran} commands; are they shown in another way now?");
+    assert!(ran >= 6, "found only {ran} commands; has the page's format changed?");
 }
 
-/// `quorate …` within a sentence or a table: its words and flags are known.
+/// Checks the subcommands and flags of every inline `quorate …` code span.
 #[test]
 fn no_page_names_a_command_that_there_is_not() {
-    let spans = Regex::new(r"`quorate ([a-z][^`…]*)`").expect("a good pattern");
+    let spans = Regex::new(r"`quorate ([a-z][^`…]*)`").expect("valid regex");
     let mut wrong = Vec::new();
     let mut count = 0;
     for (name, text) in pages() {
@@ -114,12 +114,12 @@ fn no_page_names_a_command_that_there_is_not() {
             let line = &found[1];
             count += 1;
             let words: Vec<&str> = line.split_whitespace().chain(["--help"]).collect();
-            let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(&words).output().expect("the binary runs");
+            let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(&words).output().expect("run quorate");
             if !output.status.success() {
                 wrong.push(format!("{name}: quorate {line}: {}", said(&output)));
             }
         }
     }
-    assert!(count > 10, "{count} commands were found");
+    assert!(count > 10, "found only {count} commands");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

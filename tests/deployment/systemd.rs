@@ -1,4 +1,4 @@
-//! What systemd does with a server that does not start: packaging/systemd has the units.
+//! Checks that the units in packaging/systemd restart a server only after transient startup errors.
 
 use crate::support::{free_ports, said};
 use std::fs;
@@ -6,36 +6,36 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
-/// The variable by which a unit names the code of what only people can mend.
+/// Environment variable that sets the exit code for errors that need operator intervention.
 const FATAL: &str = "QUORATE_FATAL_EXIT_CODE";
 
-/// That code, after which the unit does not start the server again.
+/// Returns the unit's fatal exit code, after checking that it prevents a restart.
 fn fatal(unit: &str) -> i32 {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/systemd").join(unit);
-    let unit = fs::read_to_string(path).expect("a unit");
-    let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).expect("the unit says it");
+    let unit = fs::read_to_string(path).expect("read unit file");
+    let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).expect("unit sets the key");
     let code = value(&format!("Environment={FATAL}="));
     assert!(value("RestartPreventExitStatus=").split(' ').any(|prevented| prevented == code), "{unit}");
     assert_eq!(value("Restart="), "on-failure");
-    code.parse().expect("a number")
+    code.parse().expect("numeric exit code")
 }
 
-/// The code with which a server ends, as its unit runs it, and what it says.
+/// Runs a server with `code` as the fatal exit code. Returns its exit code and output.
 fn end(words: &[&str], code: i32) -> (Option<i32>, String) {
     let mut server = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    let output = server.args(words).env(FATAL, code.to_string()).output().expect("the binary runs");
+    let output = server.args(words).env(FATAL, code.to_string()).output().expect("run quorate");
     (output.status.code(), said(&output))
 }
 
 #[test]
 fn an_etcd_member_is_started_again_only_if_that_can_help() {
     let fatal = fatal("etcd.service");
-    let root = tempfile::tempdir().expect("a temporary folder");
-    fs::create_dir_all(root.path().join("zookeeper/version-2")).expect("a folder");
+    let root = tempfile::tempdir().expect("create temp dir");
+    fs::create_dir_all(root.path().join("zookeeper/version-2")).expect("create directory");
     let zookeepers = format!("--data-dir={}", root.path().join("zookeeper").display());
     let data = format!("--data-dir={}", root.path().join("m1").display());
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let taken = format!("http://{}", taken.local_addr().expect("its address"));
+    let taken = TcpListener::bind("127.0.0.1:0").expect("bind listener");
+    let taken = format!("http://{}", taken.local_addr().expect("get local address"));
     let [client, peer] = [0, 1].map(|i| format!("http://127.0.0.1:{}", free_ports(2)[i]));
     let secure = client.replace("http", "https");
     let listen = |url: &str| [format!("--listen-client-urls={url}"), format!("--advertise-client-urls={url}")];
@@ -54,7 +54,7 @@ fn an_etcd_member_is_started_again_only_if_that_can_help() {
         (&["--initial-cluster=m2=http://127.0.0.1:1", &data], fatal),
         (&[&zookeepers], fatal),
         (&[&data, &listen_secure, &tell_secure, "--cert-file=/nowhere.crt", "--key-file=/nowhere.key"], fatal),
-        // Who has the port may end.
+        // Transient: the process that holds the port may exit.
         (&[&data, &listen_taken, &tell_taken], 1),
     ] {
         let peers = peers.iter().map(String::as_str).filter(|_| flags.contains(&&*data) && flags.len() > 2);
@@ -62,7 +62,7 @@ fn an_etcd_member_is_started_again_only_if_that_can_help() {
         let (ended, said) = end(&words, fatal);
         assert_eq!(ended, Some(code), "{words:?}: {said}");
     }
-    // What cannot be a code changes nothing.
+    // An out-of-range exit code is ignored.
     let (ended, said) = end(&["etcd", "member"], 256);
     assert!(ended == Some(1) && said.contains("QUORATE_FATAL_EXIT_CODE=256 should be a whole number from 1 to 255"), "{said}");
 }
@@ -70,21 +70,21 @@ fn an_etcd_member_is_started_again_only_if_that_can_help() {
 #[test]
 fn a_zookeeper_server_is_started_again_only_if_that_can_help() {
     let fatal = fatal("zookeeper.service");
-    let root = tempfile::tempdir().expect("a temporary folder");
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let port = taken.local_addr().expect("its address").port();
-    fs::create_dir_all(root.path().join("etcd/member/snap")).expect("a folder");
+    let root = tempfile::tempdir().expect("create temp dir");
+    let taken = TcpListener::bind("127.0.0.1:0").expect("bind listener");
+    let port = taken.local_addr().expect("get local address").port();
+    fs::create_dir_all(root.path().join("etcd/member/snap")).expect("create directory");
     let (data, etcds) = (root.path().join("data").display().to_string(), root.path().join("etcd").display().to_string());
     for (text, code) in [
         (format!("dataDir={data}\ntickTime=soon"), fatal),
         ("dataDir=/dev/null/data".to_owned(), fatal),
         (format!("dataDir={etcds}\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false"), fatal),
-        // Who has the port may end.
+        // Transient: the process that holds the port may exit.
         (format!("dataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false"), 1),
     ] {
         let file = root.path().join("zoo.cfg");
-        fs::write(&file, &text).expect("a file");
-        let (ended, said) = end(&["zookeeper", file.to_str().expect("plain letters")], fatal);
+        fs::write(&file, &text).expect("write zoo.cfg");
+        let (ended, said) = end(&["zookeeper", file.to_str().expect("UTF-8 path")], fatal);
         assert_eq!(ended, Some(code), "{text}: {said}");
     }
 }

@@ -1,6 +1,6 @@
-//! Members are started anew one after the other, as an upgrade by package does it. Whoever uses the others notices nothing.
+//! A rolling restart, as in a package upgrade, must not disrupt clients of the other members.
 //!
-//! Clients here try nothing twice: whatever a server could have spared them counts.
+//! The test clients never retry, so every avoidable failure is counted.
 
 use crate::support::zookeeper::{Ensemble, Kind as Server, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, said, signal, wait};
@@ -21,16 +21,16 @@ use tonic::transport::Channel;
 /// A connection to one member.
 trait Connection: Send + Sized + 'static {
     fn open(address: &str) -> Self;
-    /// Writes once.
+    /// Performs one write, without retrying.
     fn write(&mut self) -> Result<(), String>;
 }
 
-/// Somebody who writes to one member without a pause, but while that is started anew.
+/// Writes continuously to one member, except while that member restarts.
 struct Client<C> {
     connection: Arc<Mutex<Option<C>>>,
     failures: Arc<Mutex<Vec<String>>>,
     ends: Arc<AtomicBool>,
-    /// Says how many writes were answered.
+    /// Returns the number of acknowledged writes.
     thread: JoinHandle<u32>,
 }
 
@@ -43,16 +43,16 @@ impl<C: Connection> Client<C> {
             let mut written = 0;
             while !is_over.load(Ordering::Relaxed) {
                 {
-                    let mut connection: MutexGuard<'_, Option<C>> = mine.lock().expect("nobody panics with it");
+                    let mut connection: MutexGuard<'_, Option<C>> = mine.lock().expect("lock is not poisoned");
                     match connection.get_or_insert_with(|| C::open(&address)).write() {
                         Ok(()) => written += 1,
                         Err(why) => {
-                            told.lock().expect("nobody panics with it").push(format!("write {written}: {why}"));
+                            told.lock().expect("lock is not poisoned").push(format!("write {written}: {why}"));
                             *connection = None;
                         }
                     }
                 }
-                // Whoever wants to stop the member gets a turn.
+                // Let `pause` acquire the lock.
                 std::thread::sleep(Duration::from_millis(1));
             }
             written
@@ -61,23 +61,23 @@ impl<C: Connection> Client<C> {
     }
 
     fn failures(&self) -> Vec<String> {
-        self.failures.lock().expect("nobody panics with it").clone()
+        self.failures.lock().expect("lock is not poisoned").clone()
     }
 
-    /// Closes the connection once its last write is answered. The client goes on when the value is dropped.
+    /// Closes the connection once the in-flight write completes. The client resumes when the guard is dropped.
     fn rest(&self) -> MutexGuard<'_, Option<C>> {
-        let mut connection = self.connection.lock().expect("nobody panics with it");
+        let mut connection = self.connection.lock().expect("lock is not poisoned");
         *connection = None;
         connection
     }
 
-    /// It may have lost its connection so many times, and wrote all the time.
+    /// Stops the client and asserts that it made progress with at most `failures_max` failures.
     fn end(self, failures_max: usize) {
         self.ends.store(true, Ordering::Relaxed);
         let failures = self.failures();
-        let written = self.thread.join().expect("it ends");
-        assert!(failures.len() <= failures_max, "{written} writes, and these failed: {failures:#?}");
-        assert!(written > 10, "{written} writes");
+        let written = self.thread.join().expect("join client thread");
+        assert!(failures.len() <= failures_max, "{written} writes succeeded; failures: {failures:#?}");
+        assert!(written > 10, "only {written} writes succeeded");
     }
 }
 
@@ -88,9 +88,9 @@ struct EtcdClient {
 
 impl Connection for EtcdClient {
     fn open(address: &str) -> EtcdClient {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let endpoint = Channel::from_shared(address.to_owned()).expect("a URL");
-        let channel = runtime.block_on(endpoint.connect()).expect("a member that listens");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+        let endpoint = Channel::from_shared(address.to_owned()).expect("valid URL");
+        let channel = runtime.block_on(endpoint.connect()).expect("connect to member");
         EtcdClient { runtime, kv: KvClient::new(channel) }
     }
 
@@ -104,7 +104,7 @@ struct ZookeeperClient(TcpStream);
 
 impl ZookeeperClient {
     fn ask(&mut self, packet: &[u8]) -> std::io::Result<Vec<u8>> {
-        let length = u32::try_from(packet.len()).expect("a short packet");
+        let length = u32::try_from(packet.len()).expect("packet length fits in u32");
         self.0.write_all(&[&length.to_be_bytes()[..], packet].concat())?;
         let mut length = [0; 4];
         self.0.read_exact(&mut length)?;
@@ -116,7 +116,7 @@ impl ZookeeperClient {
 
 impl Connection for ZookeeperClient {
     fn open(address: &str) -> ZookeeperClient {
-        // Protocol, last zxid seen, time-out, session, password.
+        // Protocol version, last zxid seen, timeout, session id, password.
         let hello = [&[0; 12][..], &30_000_u32.to_be_bytes(), &[0; 8], &[0, 0, 0, 16], &[0; 16]].concat();
         let mut opened = None;
         wait("a session", || {
@@ -127,11 +127,11 @@ impl Connection for ZookeeperClient {
             });
             opened.is_some()
         });
-        opened.expect("waited for it")
+        opened.expect("session is established")
     }
 
     fn write(&mut self) -> Result<(), String> {
-        // Number, setData, path, data, any version.
+        // xid, setData opcode, path, data, version -1.
         let path = b"/zookeeper/quota";
         let set = [&[0, 0, 0, 1, 0, 0, 0, 5, 0, 0, 0, 16][..], path, &[0, 0, 0, 1, b'x'], &[255; 4]].concat();
         let answer = self.ask(&set).map_err(|error| error.to_string())?;
@@ -149,7 +149,7 @@ fn restart_etcd_members(threads: &str) {
     let clients: Vec<Client<EtcdClient>> = cluster.endpoints().into_iter().map(Client::start).collect();
     let leader = cluster.leader();
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
-        assert_eq!(cluster.leader(), leader, "who follows is started anew without an election");
+        assert_eq!(cluster.leader(), leader, "a follower restart must not cause an election");
         let resting = clients[index].rest();
         signal(cluster.members[index].pid(), Signal::TERM);
         wait("the member to stop", || cluster.members[index].has_ended());
@@ -161,7 +161,7 @@ fn restart_etcd_members(threads: &str) {
     clients.into_iter().for_each(|client| client.end(0));
 }
 
-/// In ZooKeeper's protocol a server lets its clients go when it loses its leader. They come back at once.
+/// A ZooKeeper server disconnects its clients when it loses its leader. They reconnect immediately.
 #[test]
 fn zookeeper_servers_can_be_upgraded_while_clients_of_the_others_write() {
     ["threads=4", "threads=1"].into_iter().for_each(restart_zookeeper_servers);
@@ -173,7 +173,7 @@ fn restart_zookeeper_servers(threads: &str) {
     let clients: Vec<Client<ZookeeperClient>> = addresses.map(Client::start).collect();
     let leader = ensemble.leader();
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
-        assert_eq!(ensemble.leader(), leader, "who follows is started anew without an election");
+        assert_eq!(ensemble.leader(), leader, "a follower restart must not cause an election");
         clients.iter().for_each(|client| assert!(client.failures().is_empty(), "{:?}", client.failures()));
         let resting = clients[index].rest();
         ensemble.servers[index].restart_as(Server::Quorate);
@@ -184,20 +184,20 @@ fn restart_zookeeper_servers(threads: &str) {
     clients.into_iter().for_each(|client| client.end(1));
 }
 
-/// Puts a folder in its place that the version of commit 25df464 left when it was killed.
+/// Extracts a data directory written by commit 25df464, captured after the server was killed.
 fn unpack(stored: &str, place: &Path) {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases").join(stored);
-    std::fs::create_dir_all(place).expect("a folder");
+    std::fs::create_dir_all(place).expect("create directory");
     let mut tar = Command::new("tar");
-    let status = tar.args(["-xz", "--strip-components=1", "-C"]).arg(place).arg("-f").arg(archive).status().expect("tar runs");
+    let status = tar.args(["-xz", "--strip-components=1", "-C"]).arg(place).arg("-f").arg(archive).status().expect("run tar");
     assert!(status.success(), "{stored}: {status}");
 }
 
-/// What the binary prints under one of its names.
+/// Runs the binary with `name` as `argv[0]` and returns its stdout.
 fn ask(name: &str, words: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg0(name).args(words).output().expect("the binary runs");
+    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg0(name).args(words).output().expect("run quorate");
     assert!(output.status.success(), "{words:?}: {}", said(&output));
-    String::from_utf8(output.stdout).expect("text")
+    String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
 #[test]
@@ -208,12 +208,12 @@ fn what_an_older_etcd_member_stored_is_all_there() {
     unpack("etcd.tar.gz", &cluster.members[0].data_dir());
     cluster.members[0].spawn();
     cluster.wait_healthy();
-    // Over all revisions since the compaction, as that version had computed it.
+    // The hash that the old release computed over all revisions since the compaction.
     assert!(ask("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"]).ends_with(", 2614499211\n"));
     assert_eq!(ask("etcdctl", &["--endpoints", &client, "get", "greeting", "--rev=3"]), "greeting\nhello again\n");
     assert_eq!(ask("etcdctl", &["--endpoints", &client, "get", "last"]), "last\nbefore the power went\n");
     let leases = ask("etcdctl", &["--endpoints", &client, "lease", "list"]);
-    let lease = leases.lines().last().expect("a lease");
+    let lease = leases.lines().last().expect("a lease is listed");
     assert!(ask("etcdctl", &["--endpoints", &client, "lease", "timetolive", lease, "--keys"]).contains("leased"), "{leases}");
 }
 

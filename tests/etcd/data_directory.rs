@@ -4,7 +4,7 @@ use crate::support::{Cluster, Kind, Member, said, signal, wait};
 use rustix::process::Signal;
 use std::process::{Command, Output};
 
-/// Runs a shell script beside the data directory `m1`.
+/// Runs a shell script in the parent of the data directory `m1`.
 fn try_shell(member: &Member, script: &str) -> Output {
     Command::new("sh")
         .args(["-ec", &format!("quorate() {{ \"$Q\" \"$@\"; }}\n{script}")])

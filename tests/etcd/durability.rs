@@ -1,5 +1,5 @@
-//! Every acknowledged put outlives the death of all members at once: on the real disk, where the page cache survives the
-//! process, and on a disk that keeps unsynced writes in process memory, where kill -9 is a power failure.
+//! Every acknowledged put must survive a simultaneous crash of all members. Runs on the real disk, where the page cache outlives
+//! the process, and on a test disk that buffers unsynced writes in process memory, so that SIGKILL simulates a power failure.
 
 use crate::support::{Cluster, Kind, count};
 use etcd_wire::pb::etcdserverpb::{PutRequest, RangeRequest, kv_client::KvClient};
@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 
 const CLIENTS: usize = 8;
 
-/// What the clients know: key → the last value that was acknowledged, and a later one that may have been written, too.
+/// The last acknowledged and the last attempted value of each key.
 #[derive(Default)]
 struct Known {
     acknowledged: BTreeMap<String, u64>,
@@ -19,11 +19,11 @@ struct Known {
 }
 
 async fn connect(endpoint: String) -> Option<KvClient<Channel>> {
-    let channel = Channel::from_shared(endpoint).expect("a good address").connect().await.ok()?;
+    let channel = Channel::from_shared(endpoint).expect("valid URL").connect().await.ok()?;
     Some(KvClient::new(channel))
 }
 
-/// Puts ever larger numbers under keys of its own until the servers die.
+/// Writes increasing numbers to per-client keys until the servers are killed.
 async fn client(number: usize, round: u32, endpoint: String, known: Arc<Mutex<Known>>) {
     let Some(mut kv) = connect(endpoint).await else { return };
     for n in 0.. {
@@ -40,22 +40,22 @@ async fn client(number: usize, round: u32, endpoint: String, known: Arc<Mutex<Kn
 }
 
 async fn check(endpoint: String, known: &Known) {
-    let mut kv = connect(endpoint).await.expect("a healthy member");
+    let mut kv = connect(endpoint).await.expect("connect to member");
     for (key, &acknowledged) in &known.acknowledged {
         let range = RangeRequest { key: key.clone().into(), ..Default::default() };
-        let answer = kv.range(range).await.expect("a healthy member").into_inner();
-        let found = answer.kvs.first().unwrap_or_else(|| panic!("{key} = {acknowledged} was acknowledged and is gone"));
-        let found: u64 = std::str::from_utf8(&found.value).expect("a number").parse().expect("a number");
+        let answer = kv.range(range).await.expect("range succeeds").into_inner();
+        let found = answer.kvs.first().unwrap_or_else(|| panic!("acknowledged write {key} = {acknowledged} was lost"));
+        let found: u64 = std::str::from_utf8(&found.value).expect("UTF-8 value").parse().expect("numeric value");
         let attempted = known.attempted[key];
         assert!(
             (acknowledged..=attempted).contains(&found),
-            "{key} is {found}; {acknowledged} was acknowledged, {attempted} the last attempted"
+            "{key} is {found}; last acknowledged {acknowledged}, last attempted {attempted}"
         );
     }
 }
 
 fn acknowledged_puts_survive(flags: &[&str], environment: &[(&str, &str)]) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], flags, environment);
     let known = Arc::new(Mutex::new(Known::default()));
     for round in 0..count("QUORATE_KILLS", 5) {
@@ -73,11 +73,11 @@ fn acknowledged_puts_survive(flags: &[&str], environment: &[(&str, &str)]) {
                 assert!(begun.elapsed() < Duration::from_secs(60), "no put was acknowledged in round {round}");
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            // Die at another moment each time.
+            // Vary the time of the crash between rounds.
             tokio::time::sleep(Duration::from_millis(u64::from(round) * 137 % 700)).await;
             cluster.kill_all();
             for task in load {
-                task.await.expect("the load ends with the servers");
+                task.await.expect("join client task");
             }
         });
         cluster.respawn_all();
@@ -97,7 +97,7 @@ fn acknowledged_puts_survive_a_power_failure_of_all() {
     acknowledged_puts_survive(&[], &[("QUORATE_TEST_DISK", "lossy")]);
 }
 
-/// With the data file written every few entries, so that the power fails in the midst of it.
+/// Flushes the data file every few entries, so that the power failure interrupts a flush.
 #[test]
 fn acknowledged_puts_survive_a_power_failure_in_the_data_file() {
     let flags = ["--snapshot-count=20", "--experimental-snapshot-catchup-entries=10"];

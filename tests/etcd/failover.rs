@@ -1,5 +1,5 @@
-//! What clients of the survivors notice when the leader dies. `quorate bench failover` measures it; here only the mechanism is held to
-//! account, with timings so far apart that a slow machine changes nothing.
+//! Leader failover as seen by clients of the surviving members. `quorate bench failover` measures the latency; these tests check
+//! only the mechanism, with margins wide enough for slow machines.
 
 use crate::support::count;
 use serde_json::Value;
@@ -8,11 +8,11 @@ use std::process::Command;
 fn measure(kills: u32, more: &[&str]) -> Value {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
     command.args(["bench", "failover", "--json", "--kills", &kills.to_string()]).args(more);
-    let output = command.output().expect("the binary runs");
+    let output = command.output().expect("run quorate");
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}");
     eprintln!("{said}");
-    serde_json::from_slice(&output.stdout).expect("JSON")
+    serde_json::from_slice(&output.stdout).expect("valid JSON")
 }
 
 fn milliseconds(measured: &Value, what: &str, which: &str) -> u64 {
@@ -21,7 +21,7 @@ fn milliseconds(measured: &Value, what: &str, which: &str) -> u64 {
 
 #[test]
 fn a_killed_leader_is_replaced_without_waiting_for_any_timer() {
-    // An election timeout of twenty seconds: whoever waited for it would be seen.
+    // With a 20 s election timeout, any wait for it shows in the results.
     let measured = measure(count("QUORATE_KILLS", 5), &["--election-timeout=20000"]);
     assert!(milliseconds(&measured, "first_ack_ms", "max") < 20_000, "{measured}");
     assert!(milliseconds(&measured, "longest_wait_ms", "max") < 20_000, "{measured}");
@@ -30,6 +30,6 @@ fn a_killed_leader_is_replaced_without_waiting_for_any_timer() {
 #[test]
 fn a_leader_that_hangs_is_replaced_once_its_lease_is_over() {
     let measured = measure(3, &["--hang"]);
-    // Not before: its link stands, so only the clock can tell.
+    // The connection stays open, so only a timeout can detect the hang.
     assert!(milliseconds(&measured, "first_ack_ms", "min") >= 900, "{measured}");
 }

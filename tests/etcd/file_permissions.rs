@@ -1,13 +1,13 @@
-//! A member's folder holds every key: other users of the machine do not look into it.
+//! The data directory contains every key, so other local users must not be able to read it.
 
 use crate::support::{Cluster, Kind};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-/// A folder and everything in it.
+/// Lists `dir` and its contents recursively.
 fn tree(folder: &Path) -> Vec<PathBuf> {
-    let within = fs::read_dir(folder).expect("a folder").flatten().map(|entry| entry.path());
+    let within = fs::read_dir(folder).expect("list directory").flatten().map(|entry| entry.path());
     let within = within.flat_map(|path| if path.is_dir() { tree(&path) } else { vec![path] });
     std::iter::once(folder.to_owned()).chain(within).collect()
 }
@@ -18,16 +18,16 @@ fn only_the_owner_may_read_a_members_data() {
     let folder = cluster.members[0].data_dir();
     let assert_private = || {
         for path in tree(&folder) {
-            let mode = fs::metadata(&path).expect("it is there").permissions().mode() & 0o777;
+            let mode = fs::metadata(&path).expect("read metadata").permissions().mode() & 0o777;
             assert_eq!(mode, if path.is_dir() { 0o700 } else { 0o600 }, "{}", path.display());
         }
     };
     assert!(tree(&folder).len() > 6, "{:?}", tree(&folder));
     assert_private();
-    // As earlier versions left it.
+    // Simulate the permissions set by earlier releases.
     cluster.kill_all();
     for path in tree(&folder) {
-        fs::set_permissions(&path, Permissions::from_mode(if path.is_dir() { 0o755 } else { 0o644 })).expect("its owner may");
+        fs::set_permissions(&path, Permissions::from_mode(if path.is_dir() { 0o755 } else { 0o644 })).expect("set permissions");
     }
     cluster.respawn_all();
     assert_private();

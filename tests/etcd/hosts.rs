@@ -14,7 +14,7 @@ fn client(host: &str, line: &str) -> String {
             .args(line.split(' '))
             .args(["--timeout=30s", &format!("--endpoints=http://{host}:2379")])
             .output()
-            .expect("the binary runs");
+            .expect("run quorate");
         print!("{}", said(&output));
         printed = String::from_utf8_lossy(&output.stdout).into_owned();
         // An earlier attempt may have succeeded without a response.

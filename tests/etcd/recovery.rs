@@ -1,4 +1,4 @@
-//! A cluster whose majority is lost goes on with one member: `quorate recover` and `--force-new-cluster`.
+//! Recovery from quorum loss with one surviving member: `quorate recover` and `--force-new-cluster`.
 
 use crate::support::{Cluster, Kind, Member, said, wait};
 use serde_json::Value;
@@ -6,25 +6,25 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 fn quorate(words: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate")).args(words).output().expect("the binary runs")
+    Command::new(env!("CARGO_BIN_EXE_quorate")).args(words).output().expect("run quorate")
 }
 
-/// What the small client prints; it has to succeed.
+/// Runs a client command that must succeed, and returns its stdout.
 fn client(member: &Member, line: &str) -> String {
     let output = quorate(&[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat());
     assert!(output.status.success(), "{line}: {}", said(&output));
-    String::from_utf8(output.stdout).expect("text")
+    String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
 fn recover(member: &Member, more: &[&str]) -> String {
     let folder = member.data_dir().display().to_string();
     let output = quorate(&[&["recover", &folder], more].concat());
     assert!(output.status.success(), "{}", said(&output));
-    String::from_utf8(output.stdout).expect("text")
+    String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
 fn members(member: &Member) -> Vec<String> {
-    let answer: Value = serde_json::from_str(&client(member, "member list -w json")).expect("JSON");
+    let answer: Value = serde_json::from_str(&client(member, "member list -w json")).expect("valid JSON");
     let names = answer["members"].as_array().into_iter().flatten().map(|member| member["name"].as_str().unwrap_or("").to_owned());
     names.collect()
 }
@@ -33,19 +33,19 @@ fn members(member: &Member) -> Vec<String> {
 fn one_member_goes_on_without_the_others() {
     let mut cluster = Cluster::start(&[Kind::Quorate; 3]);
     client(&cluster.members[0], "put key value");
-    // All three have it: each answers from its own data.
+    // Wait until each member has applied the put locally.
     for member in &cluster.members {
-        wait("the key", || member.status().is_some_and(|status| status.revision == 2));
+        wait("the put to be applied", || member.status().is_some_and(|status| status.revision == 2));
     }
-    let id = cluster.members[0].status().expect("a status").id;
+    let id = cluster.members[0].status().expect("member reports status").id;
     cluster.kill_all();
 
-    // A wrong folder is not taken for the right one, and nothing is put there.
-    let (wrong, folder) = (tempfile::tempdir().expect("a folder"), cluster.members[0].data_dir().display().to_string());
+    // An incorrect `--wal-dir` is rejected and left empty.
+    let (wrong, folder) = (tempfile::tempdir().expect("create temp dir"), cluster.members[0].data_dir().display().to_string());
     for command in ["recover", "to-etcd"] {
         let output = quorate(&[command, &folder, &format!("--wal-dir={}", wrong.path().display())]);
         assert!(!output.status.success() && said(&output).contains("leave out --wal-dir"), "{}", said(&output));
-        assert!(std::fs::read_dir(&wrong).expect("it is there").next().is_none());
+        assert!(std::fs::read_dir(&wrong).expect("list directory").next().is_none());
     }
     let told = recover(&cluster.members[0], &[]);
     for expected in ["m1 is member", "m2 (", "m3 (", "is lost", "Nothing was changed", "--yes"] {
@@ -58,10 +58,10 @@ fn one_member_goes_on_without_the_others() {
     cluster.members[0].wait_healthy();
     let first = &cluster.members[0];
     assert!(client(first, "get key").contains("value"));
-    assert_eq!((members(first), first.status().expect("a status").id), (vec!["m1".to_owned()], id));
+    assert_eq!((members(first), first.status().expect("member reports status").id), (vec!["m1".to_owned()], id));
     client(first, "put after x");
 
-    // The other way. And what comes back of the old cluster has nothing to say to either.
+    // Recover m3 with the flag instead. A returning member of the old cluster must not affect either new cluster.
     cluster.members[2].tell("--force-new-cluster", Some(Path::new("true")));
     cluster.members[0].kill();
     cluster.members[2].spawn();
@@ -71,13 +71,13 @@ fn one_member_goes_on_without_the_others() {
     }
     assert_eq!(members(&cluster.members[2]), ["m3"]);
     assert!(client(&cluster.members[2], "get key").contains("value"));
-    wait("m2 to find that it belongs elsewhere", || {
+    wait("m2 to detect the history mismatch", || {
         cluster.members[1].log_contains(&["belongs to another history of this cluster"])
     });
     assert!(client(&cluster.members[0], "get after").contains('x'));
     cluster.members[1].kill();
 
-    // Whoever is added takes all from the one that went on.
+    // A new member catches up from the recovered one.
     let joiner = cluster.joiner(Kind::Quorate);
     let (name, peer) = (cluster.members[joiner].name.clone(), cluster.members[joiner].peer.clone());
     client(&cluster.members[0], &format!("member add {name} --peer-urls {peer}"));
@@ -85,14 +85,14 @@ fn one_member_goes_on_without_the_others() {
     cluster.members[joiner].tell("--initial-cluster", Some(Path::new(&initial)));
     cluster.members[joiner].spawn();
     let joined = &cluster.members[joiner];
-    wait("the new member to vote", || quorate(&["get", "after", "--endpoints", &joined.client]).stdout.starts_with(b"after"));
+    wait("the new member to become a voter", || quorate(&["get", "after", "--endpoints", &joined.client]).stdout.starts_with(b"after"));
 }
 
 #[test]
 fn a_folder_without_a_member_is_named() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     for path in [folder.path().to_owned(), folder.path().join("m1")] {
-        let output = quorate(&["recover", path.to_str().expect("text")]);
+        let output = quorate(&["recover", path.to_str().expect("UTF-8 path")]);
         assert!(!output.status.success() && said(&output).contains("holds no member of Quorate"), "{}", said(&output));
     }
     assert!(!folder.path().join("m1").exists());

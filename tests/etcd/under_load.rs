@@ -1,12 +1,12 @@
-//! Tests that load the machine, and would disturb the leaders that others of them watch. `cargo xtask test --all` finds them by this name,
-//! and runs them one after the other beside the rest.
+//! Resource-intensive tests, which would destabilize each other's leaders if run concurrently. `cargo xtask test --all` selects
+//! them by this module name and runs them serially, alongside the other tests.
 
 pub mod chaos;
 pub mod hostile;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The right to load the machine. One test has it at a time.
+/// Guard that lets only one resource-intensive test run at a time.
 pub struct Quiet {
     _held: MutexGuard<'static, ()>,
 }

@@ -1,4 +1,4 @@
-//! `--wal-dir`: members whose logs are in folders of their own, as on two disks.
+//! `--wal-dir`: members whose WAL is in a separate directory, as on a dedicated disk.
 
 use crate::support::{Addresses, Cluster, Kind, Member, free_ports, said};
 use std::collections::BTreeMap;
@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use tempfile::TempDir;
 
-/// Members that were not started yet, and the disk for their logs.
+/// Returns an unstarted cluster and the directory that simulates its WAL disk.
 fn cluster(count: usize, environment: &[(&str, &str)]) -> (Cluster, TempDir) {
-    let fast = tempfile::tempdir().expect("a temporary folder");
+    let fast = tempfile::tempdir().expect("create temp dir");
     let ports = free_ports(2 * count);
     let addresses: Vec<Addresses> = ports
         .chunks(2)
@@ -28,16 +28,16 @@ fn cluster(count: usize, environment: &[(&str, &str)]) -> (Cluster, TempDir) {
 }
 
 fn quorate(words: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate")).args(words).output().expect("the binary runs")
+    Command::new(env!("CARGO_BIN_EXE_quorate")).args(words).output().expect("run quorate")
 }
 
 fn client(member: &Member, line: &str) -> String {
     let output = quorate(&[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat());
     assert!(output.status.success(), "{line}: {}", said(&output));
-    String::from_utf8(output.stdout).expect("text")
+    String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
-/// What a member says that does not start.
+/// Starts a member that must fail, and returns its error output.
 fn refusal(member: &Member) -> String {
     let flags: Vec<&str> = member.flags().iter().map(String::as_str).collect();
     let output = quorate(&[&["etcd"], &flags[..]].concat());
@@ -45,15 +45,15 @@ fn refusal(member: &Member) -> String {
     said(&output)
 }
 
-/// Everything in a folder.
+/// Reads all files under `dir`.
 fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let paths = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let paths = fs::read_dir(folder).expect("list directory").map(|entry| entry.expect("read directory entry").path());
     let within =
-        |path: PathBuf| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).expect("a file"))].into() };
+        |path: PathBuf| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).expect("read file"))].into() };
     paths.flat_map(within).collect()
 }
 
-/// The same without the journal: a member that does not start says why there.
+/// Like `contents`, but excludes the journal, which records failed starts.
 fn state(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut state = contents(folder);
     state.retain(|path, _| path.file_name().is_none_or(|name| name != "journal"));
@@ -61,7 +61,7 @@ fn state(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").args([from, to]).status().expect("cp runs");
+    let copied = Command::new("cp").arg("-a").args([from, to]).status().expect("run cp");
     assert!(copied.success(), "{}", from.display());
 }
 
@@ -71,7 +71,7 @@ fn log_files(folder: &Path) -> usize {
 
 #[test]
 fn the_logs_are_on_their_own_disk_and_no_member_starts_without() {
-    // Here a kill is a power failure.
+    // With the lossy disk, a kill simulates a power failure.
     let (mut cluster, fast) = cluster(3, &[("QUORATE_TEST_DISK", "lossy")]);
     cluster.respawn_all();
     for round in 0..3 {
@@ -92,15 +92,15 @@ fn the_logs_are_on_their_own_disk_and_no_member_starts_without() {
     assert!(refusal(first).contains(&format!(", {0}: start it with --wal-dir={0}", log.display())), "{}", refusal(first));
     first.tell("--wal-dir", Some(&fast.path().join("m2")));
     assert!(refusal(first).contains(&format!("was in {} at its last start", log.display())), "{}", refusal(first));
-    // The disk is not mounted.
+    // Simulate an unmounted WAL disk.
     first.tell("--wal-dir", Some(&log));
     let aside = fast.path().join("aside");
-    fs::rename(&log, &aside).expect("another name");
-    fs::create_dir(&log).expect("where it is mounted");
+    fs::rename(&log, &aside).expect("move WAL aside");
+    fs::create_dir(&log).expect("create mount point");
     assert!(refusal(first).contains("holds no log. The log that goes with"), "{}", refusal(first));
-    fs::remove_dir(&log).expect("nothing was put there");
-    fs::rename(&aside, &log).expect("its name");
-    assert_eq!((state(&data), state(&log)), before, "nothing was changed");
+    fs::remove_dir(&log).expect("mount point is still empty");
+    fs::rename(&aside, &log).expect("move WAL back");
+    assert_eq!((state(&data), state(&log)), before, "failed starts must not modify data");
     cluster.respawn_all();
 }
 
@@ -120,29 +120,29 @@ fn an_old_log_or_an_old_copy_of_the_data_is_refused_and_both_together_are_a_back
     client(member, "put key new");
     member.kill();
 
-    // After a reboot a disk is not mounted, and beneath it is the log of before.
+    // Simulate a disk that is not mounted after a reboot, exposing a stale WAL under the mount point.
     let before = (state(&data), state(&log));
-    fs::rename(&log, &new_log).expect("another name");
-    fs::rename(&old_log, &log).expect("another name");
+    fs::rename(&log, &new_log).expect("move current WAL aside");
+    fs::rename(&old_log, &log).expect("install stale WAL");
     let refused = refusal(member);
     assert!(
         refused.contains("from before or after another start") && refused.contains("are the right disks mounted?"),
         "{refused}"
     );
-    fs::rename(&log, &old_log).expect("another name");
-    fs::rename(&new_log, &log).expect("its name");
-    // A copy of the data is started beside the original.
+    fs::rename(&log, &old_log).expect("move stale WAL aside");
+    fs::rename(&new_log, &log).expect("move current WAL back");
+    // Start a stale copy of the data directory with the current WAL.
     member.tell("--data-dir", Some(&old_data));
     assert!(refusal(member).contains("from before or after another start"), "{}", refusal(member));
     member.tell("--data-dir", Some(&data));
-    assert_eq!((state(&data), state(&log)), before, "nothing was changed");
+    assert_eq!((state(&data), state(&log)), before, "failed starts must not modify data");
     member.spawn();
     member.wait_healthy();
     assert!(client(member, "get key").contains("new"));
     member.kill();
 
-    fs::rename(&data, &new_data).and_then(|()| fs::rename(&log, &new_log)).expect("other names");
-    fs::rename(&old_data, &data).and_then(|()| fs::rename(&old_log, &log)).expect("their names");
+    fs::rename(&data, &new_data).and_then(|()| fs::rename(&log, &new_log)).expect("move current directories aside");
+    fs::rename(&old_data, &data).and_then(|()| fs::rename(&old_log, &log)).expect("install backup");
     member.spawn();
     member.wait_healthy();
     assert!(client(member, "get key").contains("old"));
@@ -151,28 +151,28 @@ fn an_old_log_or_an_old_copy_of_the_data_is_refused_and_both_together_are_a_back
 #[test]
 fn a_member_moves_its_log_and_shares_the_folder_with_nobody() {
     let (mut cluster, fast) = cluster(2, &[]);
-    // Each a cluster of its own; the first is an old one, whose log is beside its data.
+    // Two single-member clusters. The first starts with its WAL in the data directory.
     let folder = fast.path().join("m1");
     for member in &mut cluster.members {
         let alone = PathBuf::from(format!("{}={}", member.name, member.peer));
         member.tell("--initial-cluster", Some(&alone));
         member.tell("--wal-dir", None);
     }
-    let [first, second] = &mut cluster.members[..] else { panic!("two members") };
+    let [first, second] = &mut cluster.members[..] else { panic!("expected two members") };
     first.spawn();
     first.wait_healthy();
     client(first, "put key value");
     first.kill();
     assert_eq!(log_files(&first.data_dir()), 1);
     first.tell("--wal-dir", Some(&folder));
-    // A mount point is made for everybody.
-    fs::create_dir(&folder).and_then(|()| fs::set_permissions(&folder, Permissions::from_mode(0o755))).expect("a folder");
+    // Mount points are typically world-readable.
+    fs::create_dir(&folder).and_then(|()| fs::set_permissions(&folder, Permissions::from_mode(0o755))).expect("create mount point");
     first.spawn();
     first.wait_healthy();
     assert_eq!((log_files(&first.data_dir()), log_files(&folder)), (0, 1));
     assert!(client(first, "get key").contains("value"));
     for path in contents(&folder).keys().chain([&folder, &folder.join("log")]) {
-        let mode = fs::metadata(path).expect("it is there").permissions().mode() & 0o777;
+        let mode = fs::metadata(path).expect("read metadata").permissions().mode() & 0o777;
         assert_eq!(mode, if path.is_dir() { 0o700 } else { 0o600 }, "{}", path.display());
     }
 
@@ -195,10 +195,10 @@ fn a_cluster_with_its_logs_apart_is_restored_with_its_logs_apart() {
     let (mut old, fast) = cluster(1, &[]);
     old.respawn_all();
     client(&old.members[0], "put key value");
-    // Answered when it is in the data file.
+    // A physical compaction returns only after the data file is written.
     client(&old.members[0], "compact 2 --physical");
     old.kill_all();
-    // A backup of both folders, after which the member went on.
+    // Back up both directories, then write more.
     let (data, log) = (fast.path().join("copy"), fast.path().join("copy-of-log"));
     copy(&old.members[0].data_dir(), &data);
     copy(&fast.path().join("m1"), &log);
@@ -219,9 +219,9 @@ fn a_cluster_with_its_logs_apart_is_restored_with_its_logs_apart() {
     let member = &new.members[0];
     let flags: Vec<&str> =
         member.flags().iter().map(String::as_str).filter(|flag| names.iter().any(|name| flag.starts_with(name))).collect();
-    let [data_copy, log_copy] = [&data, &log].map(|path| path.to_str().expect("letters"));
+    let [data_copy, log_copy] = [&data, &log].map(|path| path.to_str().expect("UTF-8 path"));
     let live = fast.path().join("m1");
-    for logs in [&[][..], &[live.to_str().expect("letters")]] {
+    for logs in [&[][..], &[live.to_str().expect("UTF-8 path")]] {
         let without = quorate(&[&["restore", data_copy], logs, &flags[..]].concat());
         assert!(
             said(&without).contains("Give the copy of its log folder that was made together with this one"),
@@ -242,7 +242,7 @@ fn a_cluster_with_its_logs_apart_is_restored_with_its_logs_apart() {
     assert!(said(&alone).contains("holds no member of Quorate"), "{}", said(&alone));
     let restored = quorate(&[&["restore", data_copy, log_copy], &flags[..]].concat());
     assert!(restored.status.success(), "{}", said(&restored));
-    assert_eq!((contents(&data), contents(&log)), before, "copies are only read");
+    assert_eq!((contents(&data), contents(&log)), before, "restore must not modify the copies");
     let folder = new_fast.path().join("m1");
     let told = String::from_utf8_lossy(&restored.stdout);
     assert!(told.contains(&format!("Start it with --wal-dir={}", folder.display())), "{told}");

@@ -1,4 +1,4 @@
-//! Watches, from outside: what they cost the member, and what clients are told when something goes wrong.
+//! Black-box watch tests: resource usage, slow clients and failover.
 
 use crate::support::watching::{Watching, connect, put};
 use crate::support::{Cluster, Kind, Member, http_get};
@@ -7,39 +7,39 @@ use std::time::{Duration, Instant};
 use tonic::Status;
 
 fn metric(member: &Member, name: &str) -> f64 {
-    let text = http_get(&member.client, "/metrics").expect("metrics");
+    let text = http_get(&member.client, "/metrics").expect("fetch metrics");
     let line =
         text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap_or_else(|| panic!("no {name}:\n{text}"));
-    line.trim().parse().expect("a number")
+    line.trim().parse().expect("numeric sample")
 }
 
 fn memory(member: &Member) -> usize {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", member.pid())).expect("a process");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("its memory");
-    line.trim().trim_end_matches(" kB").trim().parse::<usize>().expect("kilobytes") << 10
+    let status = std::fs::read_to_string(format!("/proc/{}/status", member.pid())).expect("read process status");
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("status has VmRSS");
+    line.trim().trim_end_matches(" kB").trim().parse::<usize>().expect("numeric VmRSS") << 10
 }
 
-/// Waits until a metric has this value, while connections live on.
+/// Waits for a metric to reach `value`, yielding to the runtime so that connections keep running.
 async fn reaches(member: &Member, name: &str, value: f64) {
     let begin = Instant::now();
     while metric(member, name) != value {
-        assert!(begin.elapsed() < Duration::from_secs(60), "waited a minute for {name} to be {value}");
+        assert!(begin.elapsed() < Duration::from_secs(60), "timed out waiting for {name} to be {value}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Adds the revisions that a stream tells to `told`, until `last`.
+/// Appends event revisions to `received` until `last` arrives.
 async fn hear(watching: &mut Watching, told: &mut Vec<i64>, last: i64) -> Result<(), Status> {
     while told.last() != Some(&last) {
         let response = watching.next().await?;
-        told.extend(response.events.iter().map(|event| event.kv.as_ref().expect("a pair").mod_revision));
+        told.extend(response.events.iter().map(|event| event.kv.as_ref().expect("event has a key-value pair").mod_revision));
     }
     Ok(())
 }
 
 async fn revisions(watching: &mut Watching, last: i64) -> Vec<i64> {
     let mut told = Vec::new();
-    hear(watching, &mut told, last).await.expect("a stream that goes on");
+    hear(watching, &mut told, last).await.expect("stream stays open");
     told
 }
 
@@ -48,20 +48,20 @@ async fn a_client_that_does_not_read_is_left_behind_and_hears_everything_when_it
     const PUTS: i64 = 500;
     let cluster = Cluster::start(&[Kind::Quorate]);
     let member = &cluster.members[0];
-    let mut slow = Watching::open(connect(member).await, false, ("a", "", 0)).await.expect("a stream");
-    let mut quick = Watching::open(connect(member).await, false, ("a", "", 0)).await.expect("a stream");
+    let mut slow = Watching::open(connect(member).await, false, ("a", "", 0)).await.expect("open watch stream");
+    let mut quick = Watching::open(connect(member).await, false, ("a", "", 0)).await.expect("open watch stream");
     let mut kv = KvClient::new(connect(member).await);
     let mut last = 0;
     for _ in 0..PUTS {
-        last = put(&mut kv, "a", vec![b'x'; 100_000]).await.expect("nobody waits for who does not read");
+        last = put(&mut kv, "a", vec![b'x'; 100_000]).await.expect("a slow watcher does not block puts");
     }
     let all: Vec<i64> = (last - PUTS + 1..=last).collect();
     assert_eq!(revisions(&mut quick, last).await, all);
 
-    // 50 MB were written: more than stay in memory. The member holds the stream's room of it, HTTP/2 another half megabyte.
+    // The 50 MB written exceed the in-memory history. The member holds only the stream's buffer, plus 0.5 MB in HTTP/2.
     assert_eq!(metric(member, "etcd_debugging_mvcc_slow_watcher_total"), 1.0);
     let pending = metric(member, "etcd_debugging_mvcc_pending_events_total");
-    assert!((1.0..=12.0).contains(&pending), "a mebibyte and one response more: {pending} events");
+    assert!((1.0..=12.0).contains(&pending), "expected at most 1 MiB plus one response, got {pending} pending events");
 
     assert_eq!(revisions(&mut slow, last).await, all);
     reaches(member, "etcd_debugging_mvcc_slow_watcher_total", 0.0).await;
@@ -77,30 +77,30 @@ async fn ten_thousand_idle_watchers_are_cheap() {
     let channel = connect(member).await;
     let mut streams = Vec::new();
     for _ in 0..STREAMS {
-        streams.push(Watching::open(channel.clone(), false, ("first", "", 0)).await.expect("a stream"));
+        streams.push(Watching::open(channel.clone(), false, ("first", "", 0)).await.expect("open watch stream"));
     }
     let before = memory(member);
     for (number, watching) in streams.iter_mut().enumerate() {
         for watcher in 0..WATCHERS / STREAMS {
-            // Keys and ranges by turns, all different.
+            // Alternate between distinct keys and ranges.
             let key = format!("/registry/things/{number}/{watcher}");
             let end = format!("{key}0");
             watching.create((&key, if watcher % 2 == 0 { "" } else { &end }, 0));
             if watcher % 100 == 99 {
                 for _ in 0..100 {
-                    assert!(watching.next().await.expect("an answer").created);
+                    assert!(watching.next().await.expect("receive create response").created);
                 }
             }
         }
     }
     assert_eq!(metric(member, "etcd_debugging_mvcc_watcher_total"), (WATCHERS + STREAMS) as f64);
     let took = memory(member).saturating_sub(before);
-    eprintln!("{WATCHERS} watchers take {} KiB", took >> 10);
+    eprintln!("{WATCHERS} watchers use {} KiB", took >> 10);
     assert!(took < 100 << 20, "{took} bytes");
 
-    // They are no burden, and the one that is concerned is told.
+    // The matching watcher is still notified.
     let mut kv = KvClient::new(connect(member).await);
-    let revision = put(&mut kv, "/registry/things/2/1234", b"x".to_vec()).await.expect("a put");
+    let revision = put(&mut kv, "/registry/things/2/1234", b"x".to_vec()).await.expect("put succeeds");
     assert_eq!(revisions(&mut streams[2], revision).await, [revision]);
     drop(streams);
     reaches(member, "etcd_debugging_mvcc_watcher_total", 0.0).await;
@@ -113,7 +113,7 @@ async fn a_client_that_moves_on_when_a_leader_dies_misses_nothing() {
     let leader = cluster.leader();
     let others: Vec<usize> = (0..3).filter(|&index| index != leader).collect();
     let mut writer = KvClient::new(connect(&cluster.members[others[0]]).await);
-    let mut watching = Watching::open(connect(&cluster.members[leader]).await, true, ("k", "l", 0)).await.expect("a stream");
+    let mut watching = Watching::open(connect(&cluster.members[leader]).await, true, ("k", "l", 0)).await.expect("open watch stream");
 
     let mut last = 0;
     let mut told: Vec<i64> = Vec::new();
@@ -122,7 +122,7 @@ async fn a_client_that_moves_on_when_a_leader_dies_misses_nothing() {
             cluster.members[leader].kill();
         }
         let begin = Instant::now();
-        // What was refused may have been written all the same; then it is told, too.
+        // A failed put may still have been applied, in which case it also produces an event.
         loop {
             match put(&mut writer, &format!("k{}", number % 7), vec![b'x'; 100]).await {
                 Ok(revision) => break last = revision,
@@ -130,13 +130,13 @@ async fn a_client_that_moves_on_when_a_leader_dies_misses_nothing() {
             }
         }
     }
-    // The stream to the dead member ends. The next member goes on where it ended.
-    let died = hear(&mut watching, &mut told, last).await.expect_err("the leader is dead");
-    eprintln!("{} revisions were told before the stream ended: {died}", told.len());
+    // The stream to the killed leader fails. Resume on another member from the next revision.
+    let died = hear(&mut watching, &mut told, last).await.expect_err("leader was killed");
+    eprintln!("received {} revisions before the stream failed: {died}", told.len());
     let next = told.last().map_or(2, |revision| revision + 1);
-    watching = Watching::open(connect(&cluster.members[others[1]]).await, true, ("k", "l", next)).await.expect("a stream");
-    hear(&mut watching, &mut told, last).await.expect("a stream that goes on");
+    watching = Watching::open(connect(&cluster.members[others[1]]).await, true, ("k", "l", next)).await.expect("open watch stream");
+    hear(&mut watching, &mut told, last).await.expect("stream stays open");
     let all: Vec<i64> = (2..=last).collect();
-    assert_eq!(told, all, "each revision once, in order");
+    assert_eq!(told, all, "expected each revision once, in order");
     assert!(told.len() >= PUTS as usize);
 }

@@ -1,4 +1,4 @@
-//! The same command against two clusters, and what differs between what they print.
+//! Helpers for running the same command against two clusters and comparing the output.
 
 use regex::Regex;
 use std::io::Write;
@@ -6,7 +6,6 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
-/// What a command printed and how it ended.
 #[derive(PartialEq, Eq, Clone)]
 pub struct Printed {
     pub code: Option<i32>,
@@ -20,13 +19,13 @@ impl std::fmt::Display for Printed {
     }
 }
 
-/// A command of etcdctl with pipes to it, for `endpoints` unless it names others: a second flag would add to the first.
+/// Builds an etcdctl command with piped stdio. Omits `endpoints` if `arguments` sets them, because repeated flags accumulate.
 pub fn command(program: &Path, endpoints: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(program);
     if !arguments.iter().any(|word| word.starts_with("--endpoints")) {
         command.args(["--endpoints", endpoints]);
     }
-    // One thread is enough for one question, and starts quicker; there is nothing to collect.
+    // A single request needs only one thread and no garbage collection, which speeds up startup.
     command.env("ETCDCTL_API", "3").env("GOMAXPROCS", "1").env("GOGC", "off").args(arguments);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
@@ -34,15 +33,15 @@ pub fn command(program: &Path, endpoints: &str, arguments: &[&str]) -> Command {
 
 /// Runs etcdctl with `arguments` and `input` on standard input.
 pub fn etcdctl(program: &Path, endpoints: &str, arguments: &[&str], input: &str) -> Printed {
-    let mut child = command(program, endpoints, arguments).spawn().expect("etcdctl starts");
-    let mut stdin = child.stdin.take().expect("piped");
+    let mut child = command(program, endpoints, arguments).spawn().expect("spawn etcdctl");
+    let mut stdin = child.stdin.take().expect("stdin is piped");
     let input = input.to_owned();
     let writer = std::thread::spawn(move || {
         // A command that does not read its input may close it early.
         let _ = stdin.write_all(input.as_bytes());
     });
-    let output = child.wait_with_output().expect("etcdctl ends");
-    writer.join().expect("the writer ends");
+    let output = child.wait_with_output().expect("wait for etcdctl");
+    writer.join().expect("join stdin writer");
     Printed {
         code: output.status.code(),
         stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -50,7 +49,7 @@ pub fn etcdctl(program: &Path, endpoints: &str, arguments: &[&str], input: &str)
     }
 }
 
-/// Takes out what may differ: addresses, ids, versions, sizes, terms, indexes and times.
+/// Masks values that may legitimately differ: addresses, ids, versions, sizes, terms, indexes and times.
 pub fn mask(printed: &Printed, endpoints: &[(String, String)]) -> Printed {
     let mask = |text: &str| {
         let mut text = text.to_owned();
@@ -67,7 +66,7 @@ pub fn mask(printed: &Printed, endpoints: &[(String, String)]) -> Printed {
 
 static MASKS: LazyLock<Vec<(Regex, &'static str)>> = LazyLock::new(|| {
     [
-        // A lease's time is granted as it is, and runs.
+        // The granted TTL must match exactly, but the remaining TTL varies.
         (r"\bTTL\((\d+)s\)", "TTL[$1]"),
         (r"remaining\(\d+s\)", "remaining[N]"),
         (r#""ttl":\d+,"granted-ttl""#, r#""ttl":N,"granted-ttl""#),
@@ -92,11 +91,11 @@ static MASKS: LazyLock<Vec<(Regex, &'static str)>> = LazyLock::new(|| {
         // `endpoint status`: is leader, is learner, raft term, raft index, raft applied index.
         (r"SIZE, (true|false), (true|false), \d+, \d+, \d+,", "SIZE, $1, $2, N, N, N,"),
         (r"\| +(true|false) \| +(true|false) \| +\d+ \| +\d+ \| +\d+ \|", "| $1 | $2 | N | N | N |"),
-        // What is masked changes the width of a table.
+        // Masked values affect column widths.
         (r"[ ]{2,}", " "),
         (r"-{2,}", "--"),
     ]
     .into_iter()
-    .map(|(pattern, replacement)| (Regex::new(pattern).expect("a good pattern"), replacement))
+    .map(|(pattern, replacement)| (Regex::new(pattern).expect("valid regex"), replacement))
     .collect()
 });

@@ -1,4 +1,4 @@
-//! Requests at random.
+//! Random etcd requests.
 
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
@@ -9,7 +9,7 @@ pub fn ops(requests: Vec<Op>) -> Vec<RequestOp> {
     requests.into_iter().map(|request| RequestOp { request: Some(request) }).collect()
 }
 
-/// Numbers from a seed.
+/// A seeded xorshift generator.
 pub struct Dice(pub u64);
 
 impl Dice {
@@ -24,7 +24,7 @@ impl Dice {
         format!("k{}", self.roll(12)).into()
     }
 
-    /// An end as clients may spell it, sound or not.
+    /// Returns a `range_end`, which may form an invalid range.
     pub fn end(&mut self) -> Bytes {
         match self.roll(6) {
             0 => "\0".into(),
@@ -49,7 +49,7 @@ impl Dice {
             2 => (CompareTarget::Mod, TargetUnion::ModRevision(number)),
             3 => (CompareTarget::Value, TargetUnion::Value("vv".into())),
             4 => (CompareTarget::Lease, TargetUnion::Lease(number)),
-            // An operand that belongs to another target.
+            // An operand that does not match the target.
             _ => (CompareTarget::Version, TargetUnion::Value("vv".into())),
         };
         let result = [CompareResult::Equal, CompareResult::Greater, CompareResult::Less, CompareResult::NotEqual];

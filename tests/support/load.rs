@@ -1,4 +1,4 @@
-//! etcd's own client at work for as long as a test lasts: it writes, watches, and keeps a lease alive.
+//! Background etcdctl workloads for tests: writes, watches and lease keep-alives.
 
 use super::compare::{command, etcdctl};
 use std::collections::BTreeMap;
@@ -10,18 +10,16 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Writes numbered keys, one after the other, through whoever is there: puts and transactions by turns.
+/// Writes numbered keys sequentially through any available endpoint, alternating puts and transactions.
 pub struct Writer {
     pub endpoints: Arc<Mutex<String>>,
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Written>,
 }
 
-/// What a writer was told.
 pub struct Written {
-    /// Which keys were acknowledged.
+    /// Whether the write of each key was acknowledged.
     pub acknowledged: BTreeMap<String, bool>,
-    /// The longest that a write took.
     pub longest: Duration,
 }
 
@@ -46,36 +44,36 @@ impl Writer {
                 };
                 written.longest = written.longest.max(begun.elapsed());
                 written.acknowledged.insert(key, done.code == Some(0));
-                std::thread::sleep(Duration::from_millis(150)); // the writer's pace, not a wait for anything
+                std::thread::sleep(Duration::from_millis(150)); // rate limit, not synchronization
             }
             written
         });
         Writer { endpoints, stop, thread }
     }
 
-    /// Stops it. Each member that was stopped meanwhile may have cost two writes: one that it had, and one that another had sent it.
+    /// Stops the writer. Allows two failures per stopped member: one write sent to it directly and one forwarded to it.
     pub fn end(self, stopped: usize) -> Written {
         self.stop.store(true, Ordering::Relaxed);
         let written = self.thread.join().unwrap();
         let acknowledged = written.acknowledged.values().filter(|&&acknowledged| acknowledged).count();
-        println!("{acknowledged} of {} writes, the longest took {:?}", written.acknowledged.len(), written.longest);
+        println!("{acknowledged} of {} writes acknowledged, max latency {:?}", written.acknowledged.len(), written.longest);
         assert!(
             acknowledged > 0 && acknowledged + 2 * stopped >= written.acknowledged.len(),
-            "more failed than can be explained"
+            "too many failed writes"
         );
         written
     }
 }
 
 impl Written {
-    /// The keys that were acknowledged and are not among these.
+    /// Returns the acknowledged keys that are missing from `found`.
     pub fn lost(&self, found: &str) -> Vec<&String> {
         let acknowledged = self.acknowledged.iter().filter(|(_, acknowledged)| **acknowledged);
         acknowledged.map(|(key, _)| key).filter(|key| !found.contains(key.as_str())).collect()
     }
 }
 
-/// One call of etcdctl that goes on, and what it has printed.
+/// A long-running etcdctl process and its captured output.
 pub struct Ongoing {
     child: Child,
     printed: Arc<Mutex<Vec<String>>>,
@@ -83,14 +81,14 @@ pub struct Ongoing {
 
 impl Ongoing {
     pub fn start(program: &Path, endpoints: &str, arguments: &[&str]) -> Ongoing {
-        let mut child = command(program, endpoints, arguments).spawn().expect("etcdctl starts");
+        let mut child = command(program, endpoints, arguments).spawn().expect("spawn etcdctl");
         let printed: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (lines, to) = (BufReader::new(child.stdout.take().expect("piped")).lines(), printed.clone());
+        let (lines, to) = (BufReader::new(child.stdout.take().expect("stdout is piped")).lines(), printed.clone());
         std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| to.lock().unwrap().push(line)));
         Ongoing { child, printed }
     }
 
-    /// The lines that it has printed.
+    /// Returns the lines printed so far.
     pub fn printed(&self) -> Vec<String> {
         self.printed.lock().unwrap().clone()
     }

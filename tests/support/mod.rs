@@ -1,6 +1,6 @@
-//! Clusters of real processes, ours and Go's, on loopback.
+//! Clusters of real Quorate and Go etcd processes on loopback.
 //!
-//! Members take free ports and temporary folders, and die with the value that started them.
+//! Members use free ports and temporary directories, and are killed when their cluster is dropped.
 
 pub mod certificates;
 pub mod compare;
@@ -30,7 +30,7 @@ pub use ports::free_ports;
 /// The default number of threads of servers under test. Every machine with three or more cores runs this mode.
 pub const THREADS: usize = 4;
 
-/// Whose program a member runs.
+/// The implementation that a member runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     Quorate,
@@ -40,15 +40,15 @@ pub enum Kind {
     OldGo,
 }
 
-/// Both versions of etcdctl, with the name to print.
+/// Version and path of both etcdctl binaries.
 pub fn etcdctls() -> Option<[(&'static str, PathBuf); 2]> {
     Some([("3.5.16", peer("etcdctl-3.5.16/etcdctl")?), ("3.4.23", peer("etcdctl-3.4.23/etcdctl")?)])
 }
 
-/// A number from the environment: how often to repeat what `cargo xtask prove` does more often than `cargo xtask test`.
+/// Reads an iteration count from the environment. `cargo xtask prove` uses higher counts than `cargo xtask test`.
 pub fn count(variable: &str, default: u32) -> u32 {
     std::env::var(variable)
-        .map_or(default, |value| value.parse().unwrap_or_else(|_| panic!("{variable} must be a whole number, and is {value:?}")))
+        .map_or(default, |value| value.parse().unwrap_or_else(|_| panic!("{variable} must be an integer, got {value:?}")))
 }
 
 pub struct Member {
@@ -62,7 +62,7 @@ pub struct Member {
     child: Option<Child>,
 }
 
-/// Where a member listens, and what it tells others.
+/// A member's listen and advertise URLs.
 pub struct Addresses {
     pub listen_client: String,
     pub listen_peer: String,
@@ -89,12 +89,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts one member of each of `kinds`, from the same flags, and waits until all of them serve.
+    /// Starts one member per entry of `kinds`, with the same flags, and waits until all are healthy.
     pub fn start(kinds: &[Kind]) -> Cluster {
         Cluster::start_with(kinds, &[], &[])
     }
 
-    /// As `start`, with more flags for all and more environment for Quorate's.
+    /// Like `start`, with extra flags for all members and extra environment variables for Quorate members.
     pub fn start_with(kinds: &[Kind], more: &[&str], environment: &[(&str, &str)]) -> Cluster {
         let ports = free_ports(kinds.len() * 2);
         let url = |port: u16| format!("http://127.0.0.1:{port}");
@@ -107,9 +107,9 @@ impl Cluster {
         cluster
     }
 
-    /// As `start_with`, at these addresses, and nobody is started yet.
+    /// Like `start_with`, but uses the given addresses and does not start the members.
     pub fn assemble(kinds: &[Kind], addresses: &[Addresses], more: &[&str], environment: &[(&str, &str)]) -> Cluster {
-        let root = tempfile::tempdir().expect("a temporary folder");
+        let root = tempfile::tempdir().expect("create temp dir");
         let initial: Vec<String> = addresses.iter().enumerate().map(|(i, at)| format!("m{}={}", i + 1, at.peer)).collect();
         let mut members = Vec::new();
         for (i, (&kind, at)) in kinds.iter().zip(addresses).enumerate() {
@@ -141,7 +141,7 @@ impl Cluster {
         Cluster { members, _root: root }
     }
 
-    /// One more member, which is to join once it was added. Nobody starts it yet.
+    /// Configures a member that will join the existing cluster, without adding or starting it. Returns its index.
     pub fn joiner(&mut self, kind: Kind) -> usize {
         let ports = free_ports(2);
         let [client, peer] = [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
@@ -164,17 +164,17 @@ impl Cluster {
         self.members.iter().map(|member| member.client.clone()).collect()
     }
 
-    /// Waits until every running member answers a linearizable read.
+    /// Waits until every running member serves a linearizable read.
     pub fn wait_healthy(&self) {
         for member in self.members.iter().filter(|member| member.is_running()) {
             member.wait_healthy();
         }
     }
 
-    /// The index of the member that leads, as the running members agree.
+    /// Waits until the running members agree on a leader, and returns its index.
     pub fn leader(&self) -> usize {
         let mut found = None;
-        wait("one leader", || {
+        wait("members to agree on a leader", || {
             let leaders: Vec<Option<u64>> =
                 self.members.iter().filter(|m| m.is_running()).map(|m| m.status().map(|status| status.leader)).collect();
             let first = leaders.first().copied().flatten().filter(|&id| id != 0);
@@ -184,10 +184,10 @@ impl Cluster {
             });
             found.is_some()
         });
-        found.expect("waited for it")
+        found.expect("leader was found")
     }
 
-    /// Ends all members as a power failure would, as far as a signal can.
+    /// Kills all members at once, approximating a power failure.
     pub fn kill_all(&mut self) {
         for member in &mut self.members {
             member.signal_kill();
@@ -212,13 +212,13 @@ impl Drop for Cluster {
         self.kill_all();
         if std::thread::panicking() {
             for member in &self.members {
-                eprintln!("--- the end of {}'s log\n{}", member.name, tail(&member.log, 4_000));
+                eprintln!("--- log tail of {}\n{}", member.name, tail(&member.log, 4_000));
             }
         }
     }
 }
 
-/// What a member says of itself.
+/// Selected fields of a member's `Status` response.
 pub struct MemberStatus {
     pub id: u64,
     pub leader: u64,
@@ -226,20 +226,18 @@ pub struct MemberStatus {
 }
 
 impl Member {
-    /// What it is told when it starts.
     pub fn flags(&self) -> &[String] {
         &self.flags
     }
 
-    /// Gives it one more flag, or none of that name.
+    /// Sets a flag for the next start, or removes it if `value` is `None`.
     pub fn tell(&mut self, name: &str, value: Option<&Path>) {
         self.flags.retain(|flag| !flag.starts_with(&format!("{name}=")));
         self.flags.extend(value.map(|value| format!("{name}={}", value.display())));
     }
 
-    /// Whether it ended by itself.
     pub fn has_ended(&mut self) -> bool {
-        let ended = self.child.as_mut().is_none_or(|child| child.try_wait().expect("an exit status").is_some());
+        let ended = self.child.as_mut().is_none_or(|child| child.try_wait().expect("poll child process").is_some());
         if ended {
             self.child = None;
         }
@@ -248,16 +246,16 @@ impl Member {
 
     pub fn data_dir(&self) -> PathBuf {
         let folder = self.flags.iter().find_map(|flag| flag.strip_prefix("--data-dir="));
-        folder.expect("every member has a folder").into()
+        folder.expect("--data-dir is set").into()
     }
 
     pub fn spawn(&mut self) {
         let program = match self.kind {
             Kind::Quorate => PathBuf::from(env!("CARGO_BIN_EXE_quorate")),
-            Kind::Go => peer("etcd-3.5.16/etcd").expect("checked by the test before it began"),
-            Kind::OldGo => peer("etcd-3.4.23/etcd").expect("checked by the test before it began"),
+            Kind::Go => peer("etcd-3.5.16/etcd").expect("Go etcd 3.5.16 is available"),
+            Kind::OldGo => peer("etcd-3.4.23/etcd").expect("Go etcd 3.4.23 is available"),
         };
-        let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
+        let log = File::options().create(true).append(true).open(&self.log).expect("open log file");
         let mut command = network::command(&self.name, program);
         if self.kind == Kind::Quorate {
             command.arg("etcd").envs(self.environment.iter().map(|(key, value)| (key, value)));
@@ -268,10 +266,10 @@ impl Member {
         let child = command
             .args(&self.flags)
             .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle"))
+            .stdout(log.try_clone().expect("clone log handle"))
             .stderr(log)
             .spawn()
-            .unwrap_or_else(|error| panic!("{} does not start: {error}", self.name));
+            .unwrap_or_else(|error| panic!("failed to spawn {}: {error}", self.name));
         self.child = Some(child);
     }
 
@@ -280,7 +278,7 @@ impl Member {
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.as_ref().expect("a running member").id()
+        self.child.as_ref().expect("member is running").id()
     }
 
     pub fn kill(&mut self) {
@@ -290,17 +288,17 @@ impl Member {
 
     fn signal_kill(&mut self) {
         if let Some(child) = &mut self.child {
-            child.kill().expect("a signal");
+            child.kill().expect("kill member");
         }
     }
 
     fn reap(&mut self) {
         if let Some(mut child) = self.child.take() {
-            child.wait().expect("an exit status");
+            child.wait().expect("wait for member");
         }
     }
 
-    /// Whether the member's log has a line with any of these.
+    /// Whether the member's log contains any of `needles`.
     pub fn log_contains(&self, any: &[&str]) -> bool {
         let log = fs::read(&self.log).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
@@ -308,7 +306,7 @@ impl Member {
     }
 
     pub fn wait_healthy(&self) {
-        wait(&format!("{} to be healthy; its log ends:\n{}", self.name, tail(&self.log, 2_000)), || {
+        wait(&format!("{} to be healthy; log tail:\n{}", self.name, tail(&self.log, 2_000)), || {
             http_get(&self.client, "/health").is_some_and(|answer| answer.contains(r#""health":"true""#))
         });
     }
@@ -317,7 +315,7 @@ impl Member {
         let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
             .args(["status", "--endpoints", &self.client, "--timeout=2s", "-w", "json"])
             .output()
-            .expect("the binary runs");
+            .expect("run quorate status");
         let parsed: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
         let status = &parsed[0]["Status"];
         Some(MemberStatus {
@@ -328,28 +326,27 @@ impl Member {
     }
 }
 
-/// Sends a signal to a process that runs.
+/// Sends a signal to a running process.
 pub fn signal(pid: u32, signal: Signal) {
-    let pid = Pid::from_raw(pid.cast_signed()).expect("a process");
-    kill_process(pid, signal).expect("a process that runs");
+    let pid = Pid::from_raw(pid.cast_signed()).expect("valid pid");
+    kill_process(pid, signal).expect("send signal");
 }
 
-/// What a program complained of.
 pub fn said(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Waits for a condition, for at most a minute.
+/// Polls `condition` until it holds. Panics after one minute.
 pub fn wait(what: &str, mut condition: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !condition() {
-        assert!(begin.elapsed() < Duration::from_secs(60), "waited a minute for {what}");
-        // Whoever waits for long looks less often: each look costs a busy machine something.
+        assert!(begin.elapsed() < Duration::from_secs(60), "timed out after 60 s waiting for {what}");
+        // Back off over time, because polling adds load to a busy machine.
         std::thread::sleep((begin.elapsed() / 20).clamp(Duration::from_millis(20), Duration::from_millis(200)));
     }
 }
 
-/// The body and head of a plain HTTP answer.
+/// Returns the raw HTTP response, including the status line and headers.
 pub fn http_get(url: &str, path: &str) -> Option<String> {
     let address = url.strip_prefix("http://")?;
     let mut stream = TcpStream::connect(address).ok()?;

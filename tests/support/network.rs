@@ -39,10 +39,10 @@ pub fn run(hosts: &[&str], test: impl FnOnce()) {
     let hosts = hosts.iter().zip(1..).map(|(&name, number)| (name.to_owned(), add_host(number)));
     HOSTS.set(hosts.collect()).expect("one network per test");
     test();
-    fs::write(directory.join("passed"), "").expect("a marker file");
+    fs::write(directory.join("passed"), "").expect("write marker file");
 }
 
-/// A command that runs on the member's host, or directly if the test has no network of its own. The process id is that of `program`.
+/// Builds a command that runs in the member's network namespace, if the test is isolated. The process id is that of `program`.
 pub fn command(member: &str, program: impl AsRef<OsStr>) -> Command {
     let Some(hosts) = HOSTS.get() else { return Command::new(program) };
     let holder = hosts.get(member).unwrap_or_else(|| panic!("the network has no host {member}"));
@@ -72,23 +72,23 @@ fn run_isolated() {
         let _ = writeln!(std::io::stderr(), "skipped: {test}: {reason}");
         return;
     }
-    let directory = tempfile::tempdir().expect("a temporary directory");
+    let directory = tempfile::tempdir().expect("create temp dir");
     // A leaked child process would keep a pipe open.
     let path = directory.path().join("output");
-    let output = fs::File::create(&path).expect("an output file");
+    let output = fs::File::create(&path).expect("create output file");
     let status = isolated()
-        .arg(env::current_exe().expect("the test program"))
+        .arg(env::current_exe().expect("path of the test binary"))
         .args([&test, "--exact", "--include-ignored", "--nocapture"])
         .env(DIRECTORY, directory.path())
-        .stdout(output.try_clone().expect("a second handle"))
+        .stdout(output.try_clone().expect("clone output handle"))
         .stderr(output)
         .status()
-        .expect("unshare runs");
+        .expect("run unshare");
     // The prefix keeps the inner result lines out of xtask's count.
-    for line in String::from_utf8_lossy(&fs::read(path).expect("the output")).lines() {
+    for line in String::from_utf8_lossy(&fs::read(path).expect("read test output")).lines() {
         println!("| {line}");
     }
-    assert!(status.success() && directory.path().join("passed").exists(), "{test} did not pass in its network ({status})");
+    assert!(status.success() && directory.path().join("passed").exists(), "{test} failed in its network namespace ({status})");
 }
 
 fn isolated() -> Command {
@@ -109,11 +109,11 @@ fn configure_names(directory: &Path, hosts: &[&str]) {
     for (name, text) in [("hosts", lines.concat().as_str()), ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n")] {
         let (source, target) = (directory.join(name), Path::new("/etc").join(name));
         if name == "hosts" || target.exists() {
-            fs::write(&source, text).expect("a file");
-            execute(Command::new("mount").args(["--no-mtab", "--bind"]).args([source, target])).expect("a private mount");
+            fs::write(&source, text).expect("write resolver file");
+            execute(Command::new("mount").args(["--no-mtab", "--bind"]).args([source, target])).expect("bind mount");
         }
     }
-    // The name service cache would answer from the machine's files.
+    // nscd would resolve names from the host's files.
     shell("if [ -d /run/nscd ]; then mount --no-mtab -t tmpfs none /run/nscd; fi");
 }
 
@@ -123,8 +123,8 @@ fn add_host(number: u8) -> Child {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .expect("unshare runs");
-    holder.stdout.as_mut().expect("a pipe").read_exact(&mut [0]).expect("a line once the namespace exists");
+        .expect("spawn unshare");
+    holder.stdout.as_mut().expect("stdout is piped").read_exact(&mut [0]).expect("wait for the namespace");
     let pid = holder.id();
     shell(&format!(
         "ip link add veth{number} type veth peer name eth0 netns {pid}; ip link set veth{number} master bridge0 up; \

@@ -1,8 +1,8 @@
-//! The commands that the documentation tells its readers to type, taken out of the pages themselves.
+//! Extracts and runs the commands in the documentation.
 //!
-//! What is indented is shown as it is: commands, what they print, and files. A line is a command if it begins with a program of [`PROGRAMS`]. A
-//! test goes through a page from top to bottom, in one folder and one shell, as a reader would. What a reader would put in other words (a
-//! port that is taken, a name in angle brackets) the test replaces; what it leaves out it has to name, with the reason.
+//! Indented code blocks contain commands, output and files. A line is a command if it starts with one of [`PROGRAMS`]. A test
+//! runs a page from top to bottom in one directory and one shell, as a reader would. It substitutes ports and `<placeholders>`,
+//! and must list each skipped command with a reason.
 
 use super::{free_pattern, tail, wait};
 use regex::Regex;
@@ -13,7 +13,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
-/// What a command may begin with, after variables that are set for it.
+/// Programs that can start a command, after any variable assignments.
 const PROGRAMS: [&str; 20] = [
     "cargo",
     "quorate",
@@ -40,10 +40,10 @@ const PROGRAMS: [&str; 20] = [
 /// README.md and the pages in docs/ and both operations guides, as (name, text). Names in docs/ are relative to it.
 pub fn pages() -> Vec<(String, String)> {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let read = |path: PathBuf| fs::read_to_string(path).expect("a readable page");
+    let read = |path: PathBuf| fs::read_to_string(path).expect("read page");
     let mut pages = vec![("README.md".to_owned(), read(root.join("README.md")))];
     for directory in ["", "etcd/", "zookeeper/"] {
-        let entries = fs::read_dir(root.join("docs").join(directory)).expect("a documentation directory").flatten();
+        let entries = fs::read_dir(root.join("docs").join(directory)).expect("read docs directory").flatten();
         for entry in entries.filter(|entry| entry.path().extension() == Some("md".as_ref())) {
             pages.push((format!("{directory}{}", entry.file_name().to_string_lossy()), read(entry.path())));
         }
@@ -57,18 +57,18 @@ pub fn guide(product: &str) -> String {
     let prefix = format!("{product}/");
     let mut remaining: BTreeMap<String, String> =
         pages().into_iter().filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?.to_owned(), text))).collect();
-    let index = remaining.remove("README.md").expect("an index page");
-    let row = Regex::new(r"(?m)^\| \[[^\]]+\]\(([\w-]+\.md)\)").expect("a valid pattern");
-    let text: String = row.captures_iter(&index).map(|row| remaining.remove(&row[1]).expect("a listed page")).collect();
+    let index = remaining.remove("README.md").expect("guide has a README.md");
+    let row = Regex::new(r"(?m)^\| \[[^\]]+\]\(([\w-]+\.md)\)").expect("valid regex");
+    let text: String = row.captures_iter(&index).map(|row| remaining.remove(&row[1]).expect("listed page exists")).collect();
     assert!(remaining.is_empty(), "docs/{product}/README.md does not list {:?}", remaining.keys());
     index + &text
 }
 
 pub fn page(name: &str) -> String {
-    pages().into_iter().find(|(found, _)| found == name).map(|(_, text)| text).unwrap_or_else(|| panic!("no page {name}"))
+    pages().into_iter().find(|(found, _)| found == name).map(|(_, text)| text).unwrap_or_else(|| panic!("page {name} not found"))
 }
 
-/// What a page shows as it is, piece by piece, with the paragraph before each.
+/// Returns `(preceding paragraph, block)` for each indented code block.
 fn shown(page: &str) -> Vec<(String, String)> {
     let mut pieces: Vec<(String, String)> = Vec::new();
     let (mut paragraph, mut piece) = (String::new(), String::new());
@@ -83,7 +83,7 @@ fn shown(page: &str) -> Vec<(String, String)> {
             if !piece.is_empty() {
                 pieces.push((std::mem::take(&mut paragraph), std::mem::take(&mut piece)));
             }
-            // Only the paragraph right before counts.
+            // Keep only the immediately preceding paragraph.
             if paragraph.ends_with('\n') {
                 paragraph.clear();
             }
@@ -94,14 +94,14 @@ fn shown(page: &str) -> Vec<(String, String)> {
     pieces
 }
 
-/// The commands of a page, in order. What is explained behind two blanks is no part of them.
+/// Returns a page's commands in order, without trailing annotations, which follow two or more spaces.
 pub fn commands(page: &str) -> Vec<String> {
-    let assigned = Regex::new(r"^(\w+=(<[^>]*>|\S*)\s*)+").expect("a good pattern");
-    let explained = Regex::new(r#"^((?:[^"'\s]|'[^']*'|"[^"]*"| \S)*?)(\s{2,}.*)?$"#).expect("a good pattern");
+    let assigned = Regex::new(r"^(\w+=(<[^>]*>|\S*)\s*)+").expect("valid regex");
+    let explained = Regex::new(r#"^((?:[^"'\s]|'[^']*'|"[^"]*"| \S)*?)(\s{2,}.*)?$"#).expect("valid regex");
     let is_command = |line: &&str| {
         let rest = assigned.replace(line, "");
         let first = rest.split(' ').next().unwrap_or_default();
-        // A variable alone is set for the commands after it.
+        // A bare assignment sets a variable for later commands.
         (rest.is_empty() && !line.is_empty()) || PROGRAMS.contains(&first)
     };
     let pieces = shown(page);
@@ -111,31 +111,31 @@ pub fn commands(page: &str) -> Vec<String> {
         .collect()
 }
 
-/// A file that a page shows whole: the paragraph before it names it.
+/// Returns the code block whose preceding paragraph mentions the file `name`.
 pub fn file(page: &str, name: &str) -> String {
     let names = |paragraph: &str| paragraph.split('`').skip(1).step_by(2).any(|named| named == name);
     let found = shown(page).into_iter().find(|(paragraph, _)| names(paragraph));
-    found.map(|(_, piece)| piece.trim_end().to_owned() + "\n").unwrap_or_else(|| panic!("the page shows no file {name}"))
+    found.map(|(_, piece)| piece.trim_end().to_owned() + "\n").unwrap_or_else(|| panic!("no code block found for file {name}"))
 }
 
-/// A reader's shell, in a folder of its own.
+/// A shell session in a temporary directory.
 pub struct Shell {
     folder: tempfile::TempDir,
-    /// What is put in place of what the page says.
+    /// Text substitutions applied to the page's commands.
     replaced: Vec<(String, String)>,
-    /// How far ports are from the page's.
+    /// Offset added to the page's ports.
     shift: u16,
-    /// What was exported or set.
+    /// Variable assignments and exports, replayed before each command.
     set: Vec<String>,
     going: BTreeMap<String, Child>,
 }
 
 impl Shell {
-    /// A shell in which `quorate` is this one, and the page's ports are free ones.
+    /// Creates a shell with the binary under test on `PATH` and the page's ports mapped to free ones.
     pub fn open(page: &str) -> Shell {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let bin = folder.path().join("bin");
-        fs::create_dir(&bin).expect("a folder");
+        fs::create_dir(&bin).expect("create bin dir");
         let shell = Shell { folder, replaced: Vec::new(), shift: free_shift(page), set: Vec::new(), going: BTreeMap::new() };
         shell.program("quorate", Path::new(env!("CARGO_BIN_EXE_quorate")));
         shell
@@ -145,27 +145,27 @@ impl Shell {
         self.folder.path().join(name)
     }
 
-    /// What a command prints that goes on.
+    /// Path of a background command's output file.
     fn log(&self, name: &str) -> PathBuf {
         self.path(&format!("{name}.out"))
     }
 
-    /// Makes a program known by a name.
+    /// Adds `program` to `PATH` as `name`.
     pub fn program(&self, name: &str, program: &Path) {
-        std::os::unix::fs::symlink(program, self.path("bin").join(name)).expect("a link");
+        std::os::unix::fs::symlink(program, self.path("bin").join(name)).expect("create symlink");
     }
 
-    /// From now on this is put in place of what the page says. Ports of the page have moved by then.
+    /// Registers a substitution. Substitutions are applied after ports are remapped.
     pub fn replace(&mut self, page: &str, here: &str) {
         self.replaced.retain(|(known, _)| known != page);
         self.replaced.push((page.to_owned(), here.to_owned()));
     }
 
-    /// A text of the page as it holds here.
+    /// Applies the port offset and the substitutions to `text`.
     pub fn here(&self, text: &str) -> String {
-        let ports = Regex::new(r"\b(127\.0\.0\.1|localhost):(\d+)").expect("a good pattern");
+        let ports = Regex::new(r"\b(127\.0\.0\.1|localhost):(\d+)").expect("valid regex");
         let mut text = ports.replace_all(text, |found: &regex::Captures<'_>| {
-            let port: u16 = found[2].parse().expect("a port");
+            let port: u16 = found[2].parse().expect("valid port");
             format!("{}:{}", &found[1], port + self.shift)
         });
         for (page, here) in &self.replaced {
@@ -179,8 +179,8 @@ impl Shell {
         command
             .args(["-c", &format!("set -o pipefail\n{}\n{}", self.set.join("\n"), self.here(line))])
             .current_dir(self.folder.path())
-            .env("PATH", format!("{}:{}", self.path("bin").display(), std::env::var("PATH").expect("a path")))
-            // Where `quorate dev` leaves a note for clients.
+            .env("PATH", format!("{}:{}", self.path("bin").display(), std::env::var("PATH").expect("PATH is set")))
+            // `quorate dev` saves its endpoints here for client commands.
             .env("XDG_RUNTIME_DIR", self.folder.path())
             .env_remove("ETCDCTL_ENDPOINTS")
             .stdin(Stdio::null())
@@ -188,13 +188,13 @@ impl Shell {
         command
     }
 
-    /// Types a command, which must succeed.
+    /// Runs a command, asserts that it succeeds, and returns its stdout.
     pub fn run(&mut self, line: &str) -> String {
-        let output: Output = self.command(line).output().expect("a shell");
+        let output: Output = self.command(line).output().expect("run bash");
         let told = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(
             output.status.success(),
-            "{line}\nas {}\nended with {}:\n{told}\n{}",
+            "{line}\nexpanded to {}\nfailed with {}:\n{told}\n{}",
             self.here(line),
             output.status,
             String::from_utf8_lossy(&output.stderr)
@@ -205,34 +205,34 @@ impl Shell {
         told
     }
 
-    /// Types a command that goes on, until [`Shell::end`] or the end of the test.
+    /// Runs a command in the background until [`Shell::stop`] or the end of the test.
     pub fn go(&mut self, name: &str, line: &str) {
-        let log = fs::File::create(self.log(name)).expect("a file");
+        let log = fs::File::create(self.log(name)).expect("create output file");
         let mut command = self.command(line);
-        let child = command.stdout(log.try_clone().expect("a second handle")).stderr(log).spawn().expect("a shell");
+        let child = command.stdout(log.try_clone().expect("clone output handle")).stderr(log).spawn().expect("spawn bash");
         self.going.insert(name.to_owned(), child);
     }
 
-    /// Waits until what goes on has printed this.
+    /// Waits until a background command has printed `text`.
     pub fn wait_for(&self, name: &str, text: &str) -> String {
         let mut told = String::new();
-        wait(&format!("{name} to say {text:?}"), || {
+        wait(&format!("{name} to print {text:?}"), || {
             told = self.told(name);
             told.contains(text)
         });
         told
     }
 
-    /// What goes on has printed this.
+    /// Returns a background command's output so far.
     pub fn told(&self, name: &str) -> String {
         fs::read_to_string(self.log(name)).unwrap_or_default()
     }
 
-    /// Ends what goes on, as Ctrl-C and SIGTERM do.
+    /// Stops a background command with SIGTERM.
     pub fn end(&mut self, name: &str) {
-        let mut child = self.going.remove(name).expect("it goes on");
+        let mut child = self.going.remove(name).expect("background command exists");
         signal_group(&child, Signal::TERM);
-        child.wait().expect("an end");
+        child.wait().expect("wait for command");
     }
 }
 
@@ -243,23 +243,23 @@ impl Drop for Shell {
             let _ = child.wait();
             if std::thread::panicking() {
                 let log = self.folder.path().join(format!("{name}.out"));
-                eprintln!("--- the end of what {name} said\n{}", tail(&log, 3_000));
+                eprintln!("--- output tail of {name}\n{}", tail(&log, 3_000));
             }
         }
     }
 }
 
 fn signal_group(child: &Child, signal: Signal) {
-    // A shell that runs one command becomes that command; of several it is the leader.
-    let _ = kill_process_group(Pid::from_raw(child.id().cast_signed()).expect("a process"), signal);
+    // Bash either execs a single command or leads a process group, so signal the group.
+    let _ = kill_process_group(Pid::from_raw(child.id().cast_signed()).expect("valid pid"), signal);
 }
 
-/// How far the page's ports have to move to be free, all of them and those next to them.
+/// Returns an offset at which all of the page's ports and their derived ports are free.
 fn free_shift(page: &str) -> u16 {
-    let ports = Regex::new(r"\b(?:127\.0\.0\.1|localhost):(\d+)").expect("a good pattern");
-    let named: Vec<u16> = ports.captures_iter(page).map(|found| found[1].parse().expect("a port")).collect();
+    let ports = Regex::new(r"\b(?:127\.0\.0\.1|localhost):(\d+)").expect("valid regex");
+    let named: Vec<u16> = ports.captures_iter(page).map(|found| found[1].parse().expect("valid port")).collect();
     let lowest = named.iter().copied().min().unwrap_or(0);
-    // Above a client's port are the member's others: one above, and for ZooKeeper's 707 and 1707.
+    // A member's other ports are at +1 from its client port, and for ZooKeeper also at +707 and +1707.
     let needed: BTreeSet<u16> = named.iter().flat_map(|port| [0, 1, 707, 1707].map(|above| port + above)).collect();
     free_pattern(&needed.iter().map(|port| port - lowest).collect::<Vec<_>>()).saturating_sub(lowest)
 }

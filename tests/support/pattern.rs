@@ -1,8 +1,8 @@
-//! Ports in the pattern of a cluster whose members are told only the first.
+//! Port allocation for clusters that derive all their ports from a base port.
 
 use super::ports::{by_chance, take_ports};
 
-/// A port from which those at all these distances are free.
+/// Reserves `base + offset` for all `offsets` and returns `base`.
 pub fn free_pattern(distances: &[u16]) -> u16 {
     let farthest = distances.iter().copied().max().unwrap_or_default();
     for _ in 0..200 {
@@ -11,5 +11,5 @@ pub fn free_pattern(distances: &[u16]) -> u16 {
             return base;
         }
     }
-    panic!("no free ports at the distances {distances:?}");
+    panic!("no free ports at offsets {distances:?}");
 }

@@ -1,9 +1,10 @@
-//! Ports of loopback for members that tests start. None is one that an outgoing connection takes while a member is down: those are above.
+//! Loopback ports for test servers. All are below the ephemeral range, so an outgoing connection cannot take the port of a
+//! stopped member.
 //!
 //! ```text
 //!    7,100   unit tests of `quorate dev`
-//!   10,000   tests: 500 at a time for one process
-//!   20,000   tests that need ports at given distances
+//!   10,000   tests, in blocks of 500 per process
+//!   20,000   tests that need ports at fixed offsets
 //!   24,000   `quorate bench`
 //! ```
 
@@ -17,13 +18,13 @@ const FIRST: u16 = 10_000;
 const SLICES: u16 = 20;
 const SLICE: u16 = 500;
 
-/// The ports of this process: those behind a port on which it listens until it ends.
+/// Port blocks owned by this process. It claims a block by listening on the block's first port until it exits.
 struct Slices {
     guards: Vec<TcpListener>,
     left: Vec<u16>,
 }
 
-/// Ports that were free a moment ago, no two of all tests that run now the same.
+/// Returns ports that are currently free and unique across all concurrently running tests.
 pub fn free_ports(count: usize) -> Vec<u16> {
     static SLICES: Mutex<Slices> = Mutex::new(Slices { guards: Vec::new(), left: Vec::new() });
     let mut slices = SLICES.lock().unwrap_or_else(PoisonError::into_inner);
@@ -36,20 +37,20 @@ impl Slices {
             let begin = by_chance(SLICES);
             let mut firsts = (0..SLICES).map(|slice| FIRST + (begin + slice) % SLICES * SLICE);
             let guard = firsts.find_map(|first| Some((first, TcpListener::bind(("127.0.0.1", first)).ok()?)));
-            let (first, guard) = guard.expect("some ports that no other test has");
+            let (first, guard) = guard.expect("unclaimed port block");
             self.guards.push(guard);
             self.left = (first + 1..first + SLICE).rev().collect();
         }
-        self.left.pop().expect("a new slice")
+        self.left.pop().expect("block has ports left")
     }
 }
 
-/// A number below another. Every hasher has another seed.
+/// Returns a random number below `bound`. Every `RandomState` has a different seed.
 pub(super) fn by_chance(below: u16) -> u16 {
     (RandomState::new().hash_one(()) % u64::from(below)) as u16
 }
 
-/// Takes these ports for whoever asks, if they are free and nobody else in this process was given one of them: its member may be down just now.
+/// Reserves `ports` if all are free and none was already handed out in this process, where its member may be temporarily down.
 pub fn take_ports(ports: &[u16]) -> bool {
     static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);

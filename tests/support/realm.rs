@@ -1,4 +1,4 @@
-//! A realm of Kerberos: MIT's KDC on loopback, its principals, and their keytabs.
+//! A test Kerberos realm: an MIT KDC on loopback, with principals and keytabs.
 
 use super::zookeeper::succeeded;
 use super::{free_ports, peer, signal, wait};
@@ -18,12 +18,12 @@ pub struct Realm {
 }
 
 impl Realm {
-    /// Starts a KDC that knows these principals, and lets their tickets last for `life`. `None`: the test has said that it is skipped.
+    /// Starts a KDC with the given principals and ticket lifetime. Returns `None` if the test is skipped.
     pub fn start(principals: &[&str], life: &str) -> Option<Realm> {
         let programs = peer("kerberos")?;
         let system = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
         let libraries = format!("{0}/usr/{system}:{0}/{system}", programs.display());
-        let (port, folder) = (free_ports(1)[0], tempfile::tempdir().expect("a temporary folder"));
+        let (port, folder) = (free_ports(1)[0], tempfile::tempdir().expect("create temp dir"));
         let (here, plugins) = (folder.path().display(), programs.join("usr").join(system).join("krb5/plugins"));
         let clients = format!(
             "[libdefaults]\ndefault_realm = HOME.TEST\nudp_preference_limit = 1\ndns_lookup_kdc = false\ndns_lookup_realm = false\n\
@@ -48,32 +48,32 @@ impl Realm {
     }
 
     pub fn start_kdc(&mut self) {
-        self.kdc = Some(self.command("sbin/krb5kdc").arg("-n").stderr(Stdio::null()).spawn().expect("the KDC starts"));
+        self.kdc = Some(self.command("sbin/krb5kdc").arg("-n").stderr(Stdio::null()).spawn().expect("spawn KDC"));
         wait("the KDC to listen", || TcpStream::connect(("127.0.0.1", self.port)).is_ok());
     }
 
-    /// It takes connections, and answers nothing.
+    /// Pauses the KDC, so that it accepts connections but never responds.
     pub fn pause_kdc(&self) {
-        signal(self.kdc.as_ref().expect("a running KDC").id(), Signal::STOP);
+        signal(self.kdc.as_ref().expect("KDC is running").id(), Signal::STOP);
     }
 
     pub fn stop_kdc(&mut self) {
         if let Some(mut kdc) = self.kdc.take() {
-            kdc.kill().and_then(|()| kdc.wait()).expect("the KDC ends");
+            kdc.kill().and_then(|()| kdc.wait()).expect("stop KDC");
         }
     }
 
-    /// Gives a principal another key, and adds that to a keytab.
+    /// Rotates a principal's key and adds the new key to `keytab`.
     pub fn new_key(&self, principal: &str, keytab: &str) {
         self.run("sbin/kadmin.local", &["ktadd", "-k", keytab, principal]);
     }
 
-    /// The file with a principal's keys.
+    /// Path of a principal's keytab.
     pub fn keytab(&self, principal: &str) -> String {
         self.file(&format!("{}.keytab", principal.replace('/', "_")))
     }
 
-    /// Gets a ticket, and returns the cache that has it.
+    /// Obtains a ticket and returns the path of the credential cache.
     pub fn kinit(&self, principal: &str) -> String {
         let cache = self.file(&format!("{}.tickets", principal.replace('/', "_")));
         self.run("bin/kinit", &["-k", "-t", &self.keytab(principal), "-c", &cache, principal]);
@@ -81,15 +81,16 @@ impl Realm {
     }
 
     pub fn has_expired(&self, cache: &str) -> bool {
-        !self.command("bin/klist").args(["-s", cache]).status().expect("klist runs").success()
+        !self.command("bin/klist").args(["-s", cache]).status().expect("run klist").success()
     }
 
-    /// A section of jaas.conf for a principal with its keytab.
+    /// Returns a jaas.conf section that authenticates `principal` with its keytab.
     pub fn section(&self, name: &str, principal: &str) -> String {
         section(name, &format!("useKeyTab=true storeKey=true keyTab=\"{}\" principal=\"{principal}\"", self.keytab(principal)))
     }
 
-    /// The environment of a server or a client of either kind with this jaas.conf. Only Java's flag says where krb5.conf is.
+    /// Returns the environment for a Java or Quorate process that uses this jaas.conf. The krb5.conf path is passed only as a JVM
+    /// flag.
     pub fn environment(&self, name: &str, jaas: &str) -> Vec<(String, String)> {
         let jaas = self.write(&format!("{name}.jaas"), jaas);
         let flags = format!("-Djava.security.auth.login.config={jaas} -Djava.security.krb5.conf={}", self.file("krb5.conf"));
@@ -102,14 +103,14 @@ impl Realm {
         variables.into_iter().map(|(name, value)| (name.to_owned(), value.clone())).collect()
     }
 
-    /// Lets a program that uses MIT's library find it, and the realm.
+    /// Points `command` at the MIT Kerberos libraries and this realm.
     pub fn join<'a>(&self, command: &'a mut Command) -> &'a mut Command {
         command.env("LD_LIBRARY_PATH", &self.libraries).env("KRB5_CONFIG", self.file("krb5.conf"))
     }
 
-    /// Writes a file into the realm's folder, and returns its path.
+    /// Writes a file in the realm's directory and returns its path.
     pub fn write(&self, name: &str, text: &str) -> String {
-        fs::write(self.file(name), text).expect("a file");
+        fs::write(self.file(name), text).expect("write file");
         self.file(name)
     }
 
@@ -118,7 +119,7 @@ impl Realm {
     }
 
     fn run(&self, program: &str, arguments: &[&str]) {
-        succeeded(program, &self.command(program).args(arguments).output().expect("a program of Kerberos runs"));
+        succeeded(program, &self.command(program).args(arguments).output().expect("run Kerberos tool"));
     }
 
     fn command(&self, program: &str) -> Command {
@@ -134,7 +135,7 @@ impl Drop for Realm {
     }
 }
 
-/// A section of jaas.conf with these options.
+/// Returns a jaas.conf section with the given options.
 pub fn section(name: &str, options: &str) -> String {
     format!("{name} {{\n  com.sun.security.auth.module.Krb5LoginModule required\n  {options};\n}};\n")
 }

@@ -1,4 +1,4 @@
-//! A client that watches.
+//! A gRPC watch client.
 
 use super::Member;
 use etcd_wire::grpc::Streaming;
@@ -12,21 +12,20 @@ use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-/// A stream of watches.
 pub struct Watching {
     asks: mpsc::UnboundedSender<WatchRequest>,
     responses: Streaming<WatchResponse>,
 }
 
 impl Watching {
-    /// Opens a stream with a first watcher. (Go's server answers nothing, not even with a head, before it is asked for one.)
+    /// Opens a stream with an initial watcher. Go etcd does not even send response headers until it receives a request.
     pub async fn open(channel: Channel, requires_leader: bool, first: (&str, &str, i64)) -> Result<Watching, Status> {
         let (asks, requests) = mpsc::unbounded_channel();
         let mut request = Request::new(UnboundedReceiverStream::new(requests));
         if requires_leader {
-            request.metadata_mut().insert("hasleader", "true".parse().expect("a value"));
+            request.metadata_mut().insert("hasleader", "true".parse().expect("valid metadata value"));
         }
-        asks.send(create(first)).expect("an open stream");
+        asks.send(create(first)).expect("stream is open");
         let responses = WatchClient::new(channel).max_decoding_message_size(usize::MAX).watch(request).await?.into_inner();
         let mut watching = Watching { asks, responses };
         let created = watching.next().await?;
@@ -35,16 +34,16 @@ impl Watching {
     }
 
     pub fn ask(&self, union: RequestUnion) {
-        self.asks.send(WatchRequest { request_union: Some(union) }).expect("an open stream");
+        self.asks.send(WatchRequest { request_union: Some(union) }).expect("stream is open");
     }
 
     pub fn create(&self, watcher: (&str, &str, i64)) {
-        self.asks.send(create(watcher)).expect("an open stream");
+        self.asks.send(create(watcher)).expect("stream is open");
     }
 
     pub async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let message = tokio::time::timeout(Duration::from_secs(60), self.responses.message()).await.expect("within a minute");
-        message.map(|response| response.expect("the stream ends with a reason"))
+        let message = tokio::time::timeout(Duration::from_secs(60), self.responses.message()).await.expect("response within 60 s");
+        message.map(|response| response.expect("stream ends only with an error status"))
     }
 }
 
@@ -55,10 +54,10 @@ fn create((key, range_end, start_revision): (&str, &str, i64)) -> WatchRequest {
 }
 
 pub async fn connect(member: &Member) -> Channel {
-    Endpoint::from_shared(member.client.clone()).expect("a URL").connect().await.expect("a member that listens")
+    Endpoint::from_shared(member.client.clone()).expect("valid URL").connect().await.expect("connect to member")
 }
 
 pub async fn put(kv: &mut KvClient<Channel>, key: &str, value: Vec<u8>) -> Result<i64, Status> {
     let request = PutRequest { key: key.to_owned().into(), value: value.into(), ..PutRequest::default() };
-    Ok(kv.put(request).await?.into_inner().header.expect("a header").revision)
+    Ok(kv.put(request).await?.into_inner().header.expect("response header").revision)
 }

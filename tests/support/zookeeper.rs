@@ -1,6 +1,6 @@
-//! Ensembles of real ZooKeeper servers, Java's and ours, on loopback, or on the hosts `z1`, `z2`, … of [`network::run`].
+//! Ensembles of real Java and Quorate ZooKeeper processes, on loopback or on the hosts `z1`, `z2`, … of [`network::run`].
 //!
-//! A server is a folder with a zoo.cfg; which program runs on it may change from one start to the next.
+//! A server is defined by its data directory and zoo.cfg. Its implementation can change between restarts.
 
 pub mod admin;
 pub mod client;
@@ -14,7 +14,7 @@ use std::process::{Command, Output};
 pub use load::Load;
 pub use server::{Kind, Server, java};
 
-/// Half a tick is how often a leader speaks, two ticks is the shortest session.
+/// `tickTime`. The leader pings every half tick, and the minimum session timeout is two ticks.
 pub const TICK_MS: u64 = 200;
 
 pub struct Ensemble {
@@ -22,25 +22,25 @@ pub struct Ensemble {
     _root: tempfile::TempDir,
 }
 
-/// What an ensemble is to be made of, beside its servers' kinds.
+/// Ensemble options.
 #[derive(Default)]
 pub struct Setup<'a> {
-    /// How many of the servers, counted from the end, observe only.
+    /// Number of observers. They take the highest ids.
     pub observers: usize,
-    /// More lines of zoo.cfg.
+    /// Additional zoo.cfg lines.
     pub settings: &'a [&'a str],
-    /// Of the servers' processes.
+    /// Environment variables for the server processes.
     pub environment: &'a [(&'a str, &'a str)],
 }
 
-/// Whether the original servers, a Java and kazoo are here; if not, the test has said that it is skipped.
+/// Whether upstream ZooKeeper, a JVM and kazoo are available. If not, reports the test as skipped.
 pub fn peers() -> bool {
     let needed = ["zookeeper-3.9.3/classpath", "zookeeper-3.8.0/classpath", "java/bin/java", "kazoo/kazoo/client.py"];
     needed.iter().all(|name| peer(name).is_some())
 }
 
 impl Ensemble {
-    /// Starts one server of each of `kinds` and waits until all of them serve.
+    /// Starts one server per entry of `kinds` and waits until all are serving.
     pub fn start(kinds: &[Kind]) -> Ensemble {
         Ensemble::start_with(kinds, &Setup::default())
     }
@@ -54,9 +54,9 @@ impl Ensemble {
         ensemble
     }
 
-    /// Writes the folders and starts nothing. One server alone is a standalone one.
+    /// Creates the directories and configuration files without starting any server. A single server runs standalone.
     pub fn prepare(kinds: &[Kind], setup: &Setup<'_>) -> Ensemble {
-        let root = tempfile::tempdir().expect("a temporary folder");
+        let root = tempfile::tempdir().expect("create temp dir");
         let ports =
             if network::is_isolated() { [2181, 2888, 3888, 8080].repeat(kinds.len()) } else { free_ports(kinds.len() * 4) };
         let voters = kinds.len() - setup.observers;
@@ -87,8 +87,8 @@ impl Ensemble {
         lines.extend(setup.settings.iter().map(|line| line.to_string()));
         let mut servers = Vec::new();
         for (i, &kind) in kinds.iter().enumerate() {
-            let id = u8::try_from(i + 1).expect("a small ensemble");
-            let [client, _, _, admin] = ports[4 * i..4 * i + 4] else { unreachable!("four ports a server") };
+            let id = u8::try_from(i + 1).expect("server id fits in u8");
+            let [client, _, _, admin] = ports[4 * i..4 * i + 4] else { unreachable!("four ports per server") };
             let mut lines = lines.clone();
             if i >= voters {
                 lines.push("peerType=observer".to_owned());
@@ -99,7 +99,7 @@ impl Ensemble {
         Ensemble { servers, _root: root }
     }
 
-    /// The same with `observerMasterPort`. It has the same number on all servers, so each has an address of loopback to itself.
+    /// Like `prepare`, with `observerMasterPort` set. All servers use the same port, so each gets its own loopback address.
     pub fn prepare_masters(kinds: &[Kind], setup: &Setup<'_>, port: u16) -> Ensemble {
         let mut ensemble = Ensemble::prepare(kinds, setup);
         for (index, server) in ensemble.servers.iter_mut().enumerate() {
@@ -113,12 +113,12 @@ impl Ensemble {
         ensemble
     }
 
-    /// What a client is told: every server's client address.
+    /// Returns the client connection string.
     pub fn hosts(&self) -> String {
         self.servers.iter().map(Server::address).collect::<Vec<_>>().join(",")
     }
 
-    /// Waits until every running server serves, one leads, and those who follow are in step with it.
+    /// Waits until all running servers are serving and in sync with a leader.
     pub fn wait_serving(&self) {
         for server in self.servers.iter().filter(|server| server.is_running()) {
             server.wait_serving();
@@ -126,25 +126,25 @@ impl Ensemble {
         if self.servers.len() > 1 {
             let leader = self.leader();
             let others = self.servers.iter().filter(|server| server.is_running()).count() - 1;
-            wait(&format!("all to be in step with {}", self.servers[leader].name), || {
+            wait(&format!("all servers to sync with {}", self.servers[leader].name), || {
                 let number = |key: &str| self.servers[leader].monitored(key).and_then(|n| n.parse::<f64>().ok()).unwrap_or(0.0);
                 number("zk_synced_followers") + number("zk_synced_observers") >= others as f64
             });
         }
     }
 
-    /// The index of the server that leads.
+    /// Waits for a leader and returns its index.
     pub fn leader(&self) -> usize {
         let mut found = None;
-        wait("one leader", || {
+        wait("a leader to be elected", || {
             let leads = |server: &Server| server.is_running() && server.mode().as_deref() == Some("leader");
             found = self.servers.iter().position(leads);
             found.is_some()
         });
-        found.expect("waited for it")
+        found.expect("leader was found")
     }
 
-    /// Ends all servers as a power failure would, as far as a signal can.
+    /// Kills all servers at once, approximating a power failure.
     pub fn kill_all(&mut self) {
         for server in &mut self.servers {
             server.signal_kill();
@@ -167,13 +167,13 @@ impl Drop for Ensemble {
         self.kill_all();
         if std::thread::panicking() {
             for server in &self.servers {
-                eprintln!("--- the end of the log of {} ({:?})\n{}", server.name, server.kind, server.end_of_log(6_000));
+                eprintln!("--- log tail of {} ({:?})\n{}", server.name, server.kind, server.end_of_log(6_000));
             }
         }
     }
 }
 
-/// A Python program of `tests/zookeeper/kazoo`, with kazoo in reach.
+/// Builds a command for a script in `tests/zookeeper/kazoo`, with kazoo on `PYTHONPATH`.
 pub fn python(program: &str, arguments: &[&str]) -> Command {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/zookeeper/kazoo");
     let mut command = Command::new("python3");
@@ -181,37 +181,36 @@ pub fn python(program: &str, arguments: &[&str]) -> Command {
         .arg("-B")
         .arg(folder.join(program))
         .args(arguments)
-        .env("PYTHONPATH", peer("kazoo").expect("checked by the test before it began"))
+        .env("PYTHONPATH", peer("kazoo").expect("kazoo is available"))
         .env("PYTHONUNBUFFERED", "1");
     command
 }
 
-/// Runs such a program, which must succeed, and returns what it printed.
+/// Runs a kazoo script, asserts that it succeeds, and returns its stdout.
 pub fn run_python(program: &str, arguments: &[&str]) -> String {
-    let output = python(program, arguments).output().expect("python3 runs");
+    let output = python(program, arguments).output().expect("run python3");
     succeeded(program, &output)
 }
 
-/// Every running server holds the same tree, and none has found a transaction after which its digest was not the leader's. Of a Java
-/// server that was started again this is not asked: with a snapshot that was taken while others wrote it finds one now and then,
-/// among Java servers alone as well.
+/// Asserts that all running servers have the same tree and report no digest mismatch. Restarted Java servers are exempt from the
+/// digest check: after loading a fuzzy snapshot they occasionally report a mismatch, even in an all-Java ensemble.
 pub fn assert_equal_trees(ensemble: &Ensemble) {
     assert_equal_trees_but(ensemble, None);
 }
 
-/// The same of all but one, whose tree is its own affair.
+/// Like [`assert_equal_trees`], but leaves the `excluded` server out of the tree comparison.
 pub fn assert_equal_trees_but(ensemble: &Ensemble, but: Option<usize>) {
     let knows = |server: &&Server| server.is_running() && !(server.kind.is_java() && server.starts > 1);
     for server in ensemble.servers.iter().filter(knows) {
         let mismatches = server.monitored("zk_digest_mismatches_count");
-        assert!(mismatches.as_deref() == Some("0"), "{} ({:?}) found {mismatches:?} digests wrong", server.name, server.kind);
+        assert!(mismatches.as_deref() == Some("0"), "{} ({:?}) reports {mismatches:?} digest mismatches", server.name, server.kind);
     }
     let asked = ensemble.servers.iter().enumerate().filter(|(index, server)| server.is_running() && but != Some(*index));
     let addresses: Vec<String> = asked.map(|(_, server)| server.address()).collect();
     println!("{}", run_python("tree.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>()).trim_end());
 }
 
-/// What a program printed, which must have succeeded.
+/// Asserts that a program succeeded and returns its stdout.
 pub fn succeeded(program: &str, output: &Output) -> String {
     let (printed, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{program} failed ({}):\n{printed}\n{complained}", output.status);

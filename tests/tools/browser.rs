@@ -1,4 +1,4 @@
-//! The pages that Quorate serves, used in Chromium. `tests/tools/browser` holds what happens there: one file for each page.
+//! Tests Quorate's web pages in Chromium. `tests/tools/browser` has one script per page.
 
 use crate::support::{free_ports, http_get, peer, said, wait};
 use crate::tools::dev::{Dev, base_port_of};
@@ -6,31 +6,31 @@ use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-/// The browser and what drives it.
+/// Paths of Chromium and Playwright.
 pub struct Browser {
     program: PathBuf,
     library: PathBuf,
 }
 
 impl Browser {
-    /// `None` where `cargo xtask peers` has not been: the test says that it is skipped.
+    /// Returns `None`, and reports the test as skipped, if `cargo xtask peers` has not been run.
     pub fn find() -> Option<Browser> {
         let library = peer("node-playwright/node_modules")?;
         let program = peer("chromium")?;
         Some(Browser { program, library })
     }
 
-    /// Runs the check `name` of `tests/tools/browser/{file}` against the page at `address`, or `all` of them.
+    /// Runs the check `name`, or `all`, from `tests/tools/browser/{file}` against the page at `address`.
     pub fn check(&self, file: &str, name: &str, address: &str) {
         let script = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools/browser").join(file);
         let mut node = Command::new("node");
         node.arg(script).args([address, name]).env("NODE_PATH", &self.library).env("CHROMIUM", &self.program);
-        let output = node.output().expect("node runs");
+        let output = node.output().expect("run node");
         assert!(output.status.success(), "{file} {name}: {}{}", String::from_utf8_lossy(&output.stdout), said(&output));
     }
 }
 
-/// A laboratory that runs until it is dropped.
+/// A `quorate lab` process. Killed on drop.
 struct Lab {
     process: Child,
     address: String,
@@ -39,9 +39,9 @@ struct Lab {
 impl Lab {
     fn start() -> Lab {
         let mut lab = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        let mut process = lab.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("the binary runs");
+        let mut process = lab.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
         let mut line = String::new();
-        BufReader::new(process.stdout.take().expect("it is piped")).read_line(&mut line).expect("it says where it is");
+        BufReader::new(process.stdout.take().expect("stdout is piped")).read_line(&mut line).expect("read listen address");
         let address = line.split_whitespace().next().unwrap_or_default().to_owned();
         assert!(address.starts_with("http://127.0.0.1:"), "{line}");
         Lab { process, address }
@@ -61,13 +61,13 @@ fn the_laboratory_tells_stories_and_obeys() {
     browser.check("lab.cjs", "all", &Lab::start().address);
 }
 
-/// Uses the page of a cluster that `quorate dev` runs.
+/// Runs a browser check against the page of a `quorate dev` cluster.
 fn check_a_cluster(name: &str, ports: &[u16], more: &[&str]) {
     let Some(browser) = Browser::find() else { return };
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    // One member may be added. A killed one waits for the click that starts it, however slow the browser is.
+    let folder = tempfile::tempdir().expect("create temp dir");
+    // Reserve ports for one added member. Disable automatic restarts, which would race with a slow browser's click.
     let dev = Dev::start(&folder.path().join("dev"), base_port_of(4, ports), &[&["--no-restart"], more].concat());
-    browser.check("live.cjs", name, dev.ready["page"].as_str().expect("an address"));
+    browser.check("live.cjs", name, dev.ready["page"].as_str().expect("`page` is set"));
 }
 
 #[test]
@@ -83,9 +83,9 @@ fn clicks_kill_an_ensembles_leader_and_cut_a_link_and_the_page_shows_what_follow
 #[test]
 fn a_members_name_stays_text() {
     let Some(browser) = Browser::find() else { return };
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let [client, peer] =
-        free_ports(2).try_into().map(|ports: [u16; 2]| ports.map(|port| format!("http://127.0.0.1:{port}"))).expect("two");
+        free_ports(2).try_into().map(|ports: [u16; 2]| ports.map(|port| format!("http://127.0.0.1:{port}"))).expect("two ports");
     let name = "<b>one</b>";
     let mut member = Command::new(env!("CARGO_BIN_EXE_quorate"));
     member.args(["etcd", "--name", name, "--data-dir"]).arg(folder.path().join("one"));
@@ -98,16 +98,16 @@ fn a_members_name_stays_text() {
     ] {
         member.args([flag, value]);
     }
-    let mut member = member.stderr(Stdio::null()).spawn().expect("the binary runs");
+    let mut member = member.stderr(Stdio::null()).spawn().expect("spawn member");
     wait("the member to serve its page", || http_get(&client, "/quorate/").is_some());
     browser.check("live.cjs", "text", &format!("{client}/quorate/"));
-    member.kill().and_then(|()| member.wait()).expect("it runs");
+    member.kill().and_then(|()| member.wait()).expect("kill member");
 }
 
 #[test]
 fn the_types_of_the_laboratorys_page_fit_together() {
     let Some(typescript) = peer("node-typescript/node_modules/typescript/bin/tsc") else { return };
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/lab/src/browser/tsconfig.json");
-    let checked = Command::new("node").arg(typescript).args(["--project", page]).output().expect("node runs");
+    let checked = Command::new("node").arg(typescript).args(["--project", page]).output().expect("run node");
     assert!(checked.status.success(), "{}{}", String::from_utf8_lossy(&checked.stdout), said(&checked));
 }

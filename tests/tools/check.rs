@@ -1,4 +1,4 @@
-//! `quorate check`: what a configuration would do, from the files that the originals' operators have.
+//! `quorate check` reports what an existing etcd or ZooKeeper configuration would do.
 
 use std::fs;
 use std::net::TcpListener;
@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 
 fn check(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
     let mut check = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    check.arg("check").args(arguments).envs(variables.iter().copied()).output().expect("quorate runs")
+    check.arg("check").args(arguments).envs(variables.iter().copied()).output().expect("run quorate")
 }
 
 fn told(output: &Output) -> String {
@@ -17,13 +17,13 @@ fn told(output: &Output) -> String {
 
 fn saved(folder: &Path, name: &str, text: &str) -> String {
     let path = folder.join(name);
-    fs::write(&path, text).expect("the temporary folder can be written");
+    fs::write(&path, text).expect("write file");
     path.display().to_string()
 }
 
 #[test]
 fn each_kind_of_file_says_what_would_start() {
-    let root = tempfile::tempdir().expect("a temporary folder");
+    let root = tempfile::tempdir().expect("create temp dir");
     let data = root.path().join("data");
     let (shown, keep) = (data.display(), |name: &str, text: &str| saved(root.path(), name, text));
     let yaml = keep("etcd.yml", &format!("name: m1\r\ndata-dir: {shown}\r\n"));
@@ -37,7 +37,7 @@ fn each_kind_of_file_says_what_would_start() {
         let told = told(&check(&[&file], &[]));
         assert!(told.starts_with(starts) && told.contains(listens) && told.contains(&format!("{shown}: nothing yet")), "{told}");
     }
-    assert!(!data.exists(), "nothing is begun");
+    assert!(!data.exists(), "check must not create the data directory");
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn variables_and_flags_are_checked_without_a_file() {
 
 #[test]
 fn what_would_not_start_says_why_and_ends_as_the_server_would() {
-    let root = tempfile::tempdir().expect("a temporary folder");
+    let root = tempfile::tempdir().expect("create temp dir");
     let zoo = saved(root.path(), "zoo.cfg", "tickTime=soon\ndataDir=/absent\n");
     for (arguments, code, why) in [
         (&[][..], 2, "nothing was given to check"),
@@ -64,11 +64,11 @@ fn what_would_not_start_says_why_and_ends_as_the_server_would() {
 
 #[test]
 fn what_is_in_the_way_now_is_told_and_nothing_is_changed() {
-    let root = tempfile::tempdir().expect("a temporary folder");
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = taken.local_addr().expect("its address");
+    let root = tempfile::tempdir().expect("create temp dir");
+    let taken = TcpListener::bind("127.0.0.1:0").expect("bind listener");
+    let address = taken.local_addr().expect("get local address");
     let folder = root.path().join("m2");
-    fs::create_dir(&folder).expect("a folder");
+    fs::create_dir(&folder).expect("create directory");
     saved(&folder, "quorate", "");
     saved(
         &folder,
@@ -86,5 +86,5 @@ fn what_is_in_the_way_now_is_told_and_nothing_is_changed() {
     assert_eq!(refused.status.code(), Some(3), "{}", String::from_utf8_lossy(&refused.stderr));
     let zoo = told(&check(&[&saved(root.path(), "zoo.cfg", &text.replace("/dev/null", "/proc/data"))], &[]));
     assert!(zoo.contains(&format!("warning: {address} is in use by processes")), "{zoo}");
-    assert_eq!(fs::read_dir(&folder).expect("a folder").count(), 2);
+    assert_eq!(fs::read_dir(&folder).expect("list directory").count(), 2);
 }

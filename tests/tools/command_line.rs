@@ -1,4 +1,4 @@
-//! What the binary says to a wrong command line, and the names under which it can be called.
+//! Command-line errors, and invocation under alternative program names.
 
 use crate::support::{free_ports, said, signal, wait};
 use rustix::process::Signal;
@@ -7,7 +7,7 @@ use std::process::{Child, Command, Output, Stdio};
 
 fn quorate(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(arguments).output().expect("the binary runs")
+    command.args(arguments).output().expect("run quorate")
 }
 
 #[test]
@@ -34,10 +34,10 @@ fn wrong_flags_end_with_etcds_exit_codes_and_name_key_value_and_what_would_be_ri
     }
 }
 
-/// Kubernetes tells a pod's name to others only once the pod runs.
+/// Kubernetes publishes a pod's DNS name only once the pod is running.
 #[test]
 fn a_name_that_nobody_knows_yet_is_waited_for() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let names = [
         "--initial-advertise-peer-urls",
         "http://short.invalid:1",
@@ -48,42 +48,42 @@ fn a_name_that_nobody_knows_yet_is_waited_for() {
     ];
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
     command.arg("etcd").args(names).current_dir(&folder).stderr(Stdio::piped());
-    let mut member = command.spawn().expect("the binary runs");
+    let mut member = command.spawn().expect("spawn member");
     let mut line = String::new();
-    BufReader::new(member.stderr.take().expect("piped")).read_line(&mut line).expect("a line");
-    let waits = member.try_wait().expect("a status").is_none();
-    member.kill().and_then(|()| member.wait()).expect("an end");
+    BufReader::new(member.stderr.take().expect("piped")).read_line(&mut line).expect("read stderr");
+    let waits = member.try_wait().expect("poll member").is_none();
+    member.kill().and_then(|()| member.wait()).expect("kill member");
     assert_eq!((line.trim_end(), waits), ("quorate: long.invalid cannot be looked up yet; trying for 30 s", true));
 }
 
 #[test]
 fn a_link_called_etcd_is_a_drop_in() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let link = folder.path().join("etcd");
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &link).expect("a link");
-    let version = Command::new(&link).arg("--version").output().expect("the link runs");
-    // Images and start scripts look for the first line.
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &link).expect("create symlink");
+    let version = Command::new(&link).arg("--version").output().expect("run etcd symlink");
+    // Container images and start scripts parse the first line.
     let version = String::from_utf8_lossy(&version.stdout).into_owned();
     assert!(version.starts_with("etcd Version: 3.5.") && version.contains("\nquorate "), "{version}");
-    let help = Command::new(&link).arg("-h").output().expect("the link runs");
+    let help = Command::new(&link).arg("-h").output().expect("run etcd symlink");
     assert!(String::from_utf8_lossy(&help.stdout).contains("--initial-cluster-token"));
-    let wrong = Command::new(&link).arg("dev").output().expect("the link runs");
+    let wrong = Command::new(&link).arg("dev").output().expect("run etcd symlink");
     assert_eq!((wrong.status.code(), said(&wrong).trim()), (Some(1), "quorate: 'dev' is not a valid flag"));
 }
 
 #[test]
 fn another_systems_data_is_not_started_on() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    std::fs::create_dir_all(folder.path().join("member/wal")).expect("a folder");
-    std::fs::write(folder.path().join("member/wal/0.wal"), "").expect("a file");
-    let output = quorate(&["etcd", "--data-dir", folder.path().to_str().expect("plain letters")]);
+    let folder = tempfile::tempdir().expect("create temp dir");
+    std::fs::create_dir_all(folder.path().join("member/wal")).expect("create directory");
+    std::fs::write(folder.path().join("member/wal/0.wal"), "").expect("write file");
+    let output = quorate(&["etcd", "--data-dir", folder.path().to_str().expect("UTF-8 path")]);
     assert_eq!(output.status.code(), Some(1));
     assert!(said(&output).contains("member/wal is part of a member's data"), "{}", said(&output));
 }
 
 #[test]
 fn a_client_without_a_cluster_says_what_to_do() {
-    // Port 1 of loopback: nobody listens there.
+    // Nothing listens on loopback port 1.
     for arguments in [
         &["get", "k"][..],
         &["put", "k", "v"],
@@ -123,27 +123,27 @@ fn servers_to_be_measured_have_the_same_names_in_every_bench() {
         &["bench", "failover", "--peer", "go", "--binary"],
         &["bench", "zookeeper", "--peer", "zookeeper", "set", "--dir"],
     ] {
-        // The last option lacks its value: whatever is wrong with the name would be told first.
+        // The last option lacks its value. An invalid `--peer` would be reported first.
         let output = quorate(arguments);
         assert!(said(&output).contains("a value is required for"), "{arguments:?}: {}", said(&output));
     }
 }
 
-/// Tells a process to end that has begun to start, which takes it longer than anybody would wait.
+/// Sends SIGTERM to a process during a long startup, and asserts that it exits cleanly.
 fn told_to_end_while_it_starts(mut starting: Child) {
     signal(starting.id(), Signal::TERM);
     let mut status = None;
-    wait("it to end", || {
-        status = starting.try_wait().expect("an exit status");
+    wait("the process to exit", || {
+        status = starting.try_wait().expect("poll process");
         status.is_some()
     });
-    // As whoever ends because it was told to, and not as a victim of the signal: the first process of a container would be none.
+    // The process must handle the signal, because the default action does not apply to a container's PID 1.
     assert_eq!(status.and_then(|status| status.code()), Some(0));
 }
 
 #[test]
 fn a_member_that_waits_for_the_others_before_it_starts_can_be_told_to_end() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let ports = free_ports(3);
     let [client, own, other] = [0, 1, 2].map(|i: usize| format!("http://127.0.0.1:{}", ports[i]));
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
@@ -151,37 +151,37 @@ fn a_member_that_waits_for_the_others_before_it_starts_can_be_told_to_end() {
     command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
     command.args(["--listen-peer-urls", &own, "--initial-advertise-peer-urls", &own]);
     command.args(["--initial-cluster", &format!("a={own},b={other}")]);
-    let mut member = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the binary runs");
-    let mut lines = BufReader::new(member.stderr.as_mut().expect("it is piped")).lines().map_while(Result::ok);
+    let mut member = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("spawn member");
+    let mut lines = BufReader::new(member.stderr.as_mut().expect("stderr is piped")).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.contains("founding a cluster takes a quorum")));
     told_to_end_while_it_starts(member);
 }
 
 #[test]
 fn a_server_that_reads_a_large_snapshot_can_be_told_to_end() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    std::fs::create_dir(folder.path().join("version-2")).expect("a folder");
-    // A snapshot of so many sessions that it is read for minutes. It is a hole, and takes no room on the disk.
-    let mut snapshot = std::fs::File::create(folder.path().join("version-2/snapshot.1")).expect("a file");
+    let folder = tempfile::tempdir().expect("create temp dir");
+    std::fs::create_dir(folder.path().join("version-2")).expect("create directory");
+    // A sparse snapshot with enough sessions to take minutes to load.
+    let mut snapshot = std::fs::File::create(folder.path().join("version-2/snapshot.1")).expect("create snapshot");
     let header = [&b"ZKSN"[..], &2_i32.to_be_bytes(), &(-1_i64).to_be_bytes(), &i32::MAX.to_be_bytes()].concat();
-    snapshot.write_all(&header).expect("a header");
-    snapshot.set_len(24 << 30).expect("a hole");
+    snapshot.write_all(&header).expect("write header");
+    snapshot.set_len(24 << 30).expect("extend snapshot");
     let (keys, port) = (folder.path().join("zoo.cfg"), free_ports(1)[0]);
     let text = format!("dataDir={}\nclientPort={port}\nadmin.enableServer=false\n", folder.path().display());
-    std::fs::write(&keys, text).expect("a file");
+    std::fs::write(&keys, text).expect("write zoo.cfg");
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
     let server =
-        command.arg("zookeeper").arg(&keys).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the binary runs");
+        command.arg("zookeeper").arg(&keys).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("spawn server");
     let files = format!("/proc/{}/fd", server.id());
     let reads = |file: std::fs::DirEntry| std::fs::read_link(file.path()).is_ok_and(|path| path.ends_with("snapshot.1"));
-    wait("it to read its snapshot", || std::fs::read_dir(&files).is_ok_and(|files| files.flatten().any(reads)));
+    wait("the server to open its snapshot", || std::fs::read_dir(&files).is_ok_and(|files| files.flatten().any(reads)));
     told_to_end_while_it_starts(server);
 }
 
 #[test]
 fn a_shell_completes_the_commands() {
     let script = "source <(\"$0\" completion bash) && COMP_WORDS=(quorate snap) COMP_CWORD=1 && _quorate quorate snap quorate && echo \"${COMPREPLY[@]}\"";
-    let done = Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_quorate")]).output().expect("bash runs");
+    let done = Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_quorate")]).output().expect("run bash");
     assert_eq!(String::from_utf8_lossy(&done.stdout).trim(), "snapshot", "{}", String::from_utf8_lossy(&done.stderr));
 }
 
@@ -190,10 +190,10 @@ fn who_reads_only_the_first_lines_is_told_of_no_error() {
     for arguments in
         [&["--version", "--verbose"][..], &["etcd", "--help"], &["etcd", "--version"], &["zookeeper", "--help"], &["--help"]]
     {
-        let (reader, writer) = std::io::pipe().expect("a pipe");
+        let (reader, writer) = std::io::pipe().expect("create pipe");
         drop(reader);
         let output =
-            Command::new(env!("CARGO_BIN_EXE_quorate")).args(arguments).stdout(writer).output().expect("the binary runs");
+            Command::new(env!("CARGO_BIN_EXE_quorate")).args(arguments).stdout(writer).output().expect("run quorate");
         assert_eq!((output.status.code(), said(&output).as_str()), (Some(0), ""), "{arguments:?}");
     }
 }
@@ -203,13 +203,13 @@ fn who_reads_only_the_first_lines_is_told_of_no_error() {
 fn the_watchdog_kills_a_member_when_its_supervisor_exits() {
     use std::os::unix::process::ExitStatusExt;
 
-    let mut supervisor = Command::new("sleep").arg("30").spawn().expect("sleep starts");
+    let mut supervisor = Command::new("sleep").arg("30").spawn().expect("spawn supervisor");
     let script = format!("\"$0\" leashed --watchdog {} $$ & exec sleep 30", supervisor.id());
-    let mut member = Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_quorate")]).spawn().expect("sh starts");
+    let mut member = Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_quorate")]).spawn().expect("spawn member");
     std::thread::sleep(std::time::Duration::from_millis(300));
-    let early_exit = member.try_wait().expect("the member's status");
-    supervisor.kill().expect("the supervisor is running");
-    supervisor.wait().expect("the supervisor's status");
-    assert_eq!(member.wait().expect("the member's status").signal(), Some(Signal::KILL.as_raw()));
+    let early_exit = member.try_wait().expect("poll member");
+    supervisor.kill().expect("kill supervisor");
+    supervisor.wait().expect("wait for supervisor");
+    assert_eq!(member.wait().expect("wait for member").signal(), Some(Signal::KILL.as_raw()));
     assert_eq!(early_exit, None);
 }

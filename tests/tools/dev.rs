@@ -1,4 +1,4 @@
-//! `quorate dev`, as a program sees it that started it with `--json`, and the small client beside it.
+//! Tests `quorate dev` through its `--json` output and the built-in client.
 
 use crate::support::{free_pattern, said, signal, wait};
 use rustix::process::Signal;
@@ -10,62 +10,62 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// A running dev; killed with the value.
+/// A `quorate dev` process. Killed on drop.
 pub struct Dev {
     child: Child,
     lines: BufReader<ChildStdout>,
-    /// Its first line.
+    /// The first line of output.
     pub ready: Value,
-    /// Processes by the names of their members, as far as they changed.
+    /// PIDs reported since startup, by member name.
     latest: BTreeMap<String, u64>,
 }
 
 impl Dev {
-    /// The process that was started last under this name.
+    /// Returns the member's most recent PID.
     pub fn pid_of(&self, name: &str) -> u32 {
         let pid = self.latest.get(name).copied().or_else(|| {
-            let members = self.ready["members"].as_array().expect("members");
+            let members = self.ready["members"].as_array().expect("`members` is an array");
             members.iter().find(|member| member["name"] == name)?["pid"].as_u64()
         });
-        u32::try_from(pid.expect("a member")).expect("a process")
+        u32::try_from(pid.expect("member exists")).expect("PID fits in u32")
     }
 
     pub fn start(dir: &Path, base_port: u16, more: &[&str]) -> Dev {
-        let mut child = command(dir, base_port, more).stdout(Stdio::piped()).spawn().expect("the binary runs");
-        let mut lines = BufReader::new(child.stdout.take().expect("it is piped"));
+        let mut child = command(dir, base_port, more).stdout(Stdio::piped()).spawn().expect("spawn quorate dev");
+        let mut lines = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let mut line = String::new();
-        lines.read_line(&mut line).expect("a line");
-        let ready: Value = serde_json::from_str(&line).unwrap_or_else(|_| panic!("no JSON: {line:?}"));
+        lines.read_line(&mut line).expect("read ready line");
+        let ready: Value = serde_json::from_str(&line).unwrap_or_else(|_| panic!("invalid JSON: {line:?}"));
         assert_eq!(ready["ready"], true);
         Dev { child, lines, ready, latest: BTreeMap::new() }
     }
 
-    /// Reads on until a line says that `member` has this role.
+    /// Reads events until a member that matches `is_wanted` has `role`.
     pub fn until(&mut self, role: &str, is_wanted: impl Fn(&str) -> bool) -> Value {
         loop {
             let mut line = String::new();
-            assert!(self.lines.read_line(&mut line).expect("a line") > 0, "it ended before anybody was {role}");
-            let change: Value = serde_json::from_str(&line).expect("JSON");
+            assert!(self.lines.read_line(&mut line).expect("read event") > 0, "quorate dev exited before any member was {role}");
+            let change: Value = serde_json::from_str(&line).expect("valid JSON");
             if let (Some(name), Some(pid)) = (change["member"].as_str(), change["pid"].as_u64()) {
                 self.latest.insert(name.to_owned(), pid);
             }
-            if change["role"] == role && is_wanted(change["member"].as_str().expect("a name")) {
+            if change["role"] == role && is_wanted(change["member"].as_str().expect("event has a member name")) {
                 return change;
             }
         }
     }
 
     fn leader(&self) -> &Value {
-        let members = self.ready["members"].as_array().expect("members");
+        let members = self.ready["members"].as_array().expect("`members` is an array");
         members.iter().find(|member| member["name"] == self.ready["leader"]).expect("the leader is a member")
     }
 
     fn pids(&self) -> Vec<u64> {
-        self.ready["members"].as_array().expect("members").iter().filter_map(|member| member["pid"].as_u64()).collect()
+        self.ready["members"].as_array().expect("`members` is an array").iter().filter_map(|member| member["pid"].as_u64()).collect()
     }
 
     pub fn endpoints(&self) -> String {
-        let members = self.ready["members"].as_array().expect("members");
+        let members = self.ready["members"].as_array().expect("`members` is an array");
         members.iter().filter_map(|member| member["client"].as_str()).collect::<Vec<_>>().join(",")
     }
 }
@@ -79,22 +79,22 @@ impl Drop for Dev {
 
 fn command(dir: &Path, base_port: u16, more: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    // A note of its own, so that it does not take over a dev that somebody runs beside the tests.
+    // Use a private runtime directory to avoid interfering with a developer's running `quorate dev`.
     command
         .args(["dev", "--json", "--base-port", &base_port.to_string(), "--dir"])
         .arg(dir)
         .args(more)
-        .env("XDG_RUNTIME_DIR", dir.parent().expect("a temporary folder"));
+        .env("XDG_RUNTIME_DIR", dir.parent().expect("directory has a parent"));
     command.stdin(Stdio::null());
     command
 }
 
-/// A base port whose members' ports are free, three members wide.
+/// Finds a base port with free ports for three etcd members.
 pub fn base_port() -> u16 {
     base_port_of(3, &[0, 1])
 }
 
-/// A base port from which the ports of so many members are free, each at these distances from the member's first.
+/// Finds a base port at which the `offsets` from each member's first port are free.
 pub fn base_port_of(members: u16, distances: &[u16]) -> u16 {
     free_pattern(
         &(0..members).flat_map(|member| distances.iter().map(move |distance| member * 100 + distance)).collect::<Vec<_>>(),
@@ -102,7 +102,7 @@ pub fn base_port_of(members: u16, distances: &[u16]) -> u16 {
 }
 
 fn kill(pid: u64) {
-    signal(u32::try_from(pid).expect("a process"), Signal::KILL);
+    signal(u32::try_from(pid).expect("PID fits in u32"), Signal::KILL);
 }
 
 fn is_running(pid: u64) -> bool {
@@ -113,19 +113,19 @@ fn is_running(pid: u64) -> bool {
 fn client(arguments: &[&str], runtime_dir: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
     command.args(arguments).env("XDG_RUNTIME_DIR", runtime_dir).env_remove("ETCDCTL_ENDPOINTS");
-    command.output().expect("the binary runs")
+    command.output().expect("run quorate")
 }
 
 #[test]
 fn a_killed_leader_is_replaced_and_restarted_and_its_data_is_there() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let mut dev = Dev::start(&folder.path().join("dev"), base_port(), &[]);
-    // No --endpoints: a running dev is found by itself.
+    // Without `--endpoints`, the client discovers the running dev cluster.
     let put = client(&["put", "greeting", "hello"], folder.path());
     assert_eq!(put.stdout, b"OK\n", "{}", said(&put));
 
     let (killed, pid) =
-        (dev.ready["leader"].as_str().expect("a leader").to_owned(), dev.leader()["pid"].as_u64().expect("a pid"));
+        (dev.ready["leader"].as_str().expect("`leader` is set").to_owned(), dev.leader()["pid"].as_u64().expect("`pid` is set"));
     kill(pid);
     dev.until("down", |member| member == killed);
     dev.until("leader", |member| member != killed);
@@ -135,17 +135,17 @@ fn a_killed_leader_is_replaced_and_restarted_and_its_data_is_there() {
     assert!(!status.status.success() && said(&status).contains("1 of 3 members did not respond"), "{}", said(&status));
 
     let back = dev.until("follower", |member| member == killed);
-    assert_ne!(back["pid"], pid, "it is another process");
+    assert_ne!(back["pid"], pid, "restarted member must have a new PID");
 }
 
 #[test]
 fn a_cluster_with_tls_is_found_together_with_its_certificates() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let dev = Dev::start(&folder.path().join("dev"), base_port(), &["--tls", "--members", "2"]);
     let put = client(&["put", "greeting", "hello"], folder.path());
     assert_eq!(put.stdout, b"OK\n", "{}", said(&put));
-    // What it tells programs is what they need, and all of it.
-    let file = |name: &str| dev.ready["tls"][name].as_str().expect("a path").to_owned();
+    // The reported TLS files are both sufficient and required.
+    let file = |name: &str| dev.ready["tls"][name].as_str().expect("TLS file is reported").to_owned();
     let (endpoints, cacert) = (dev.endpoints(), file("cacert"));
     let get = ["get", "greeting", "--print-value-only", "--endpoints", &endpoints, "--cacert", &cacert];
     let got = client(&[&get[..], &["--cert", &file("cert"), "--key", &file("key")]].concat(), folder.path());
@@ -156,20 +156,20 @@ fn a_cluster_with_tls_is_found_together_with_its_certificates() {
 
 #[test]
 fn an_ensemble_outlives_its_leader_and_its_clients_do_not_mind() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let base_port = base_port_of(4, &[0, 1, 707, 1707]);
     let mut dev = Dev::start(&folder.path().join("dev"), base_port, &["--zookeeper", "--observers", "1"]);
     assert_eq!(dev.pids().len(), 4);
     let zk = |arguments: &[&str]| client(&[&["zk"], arguments].concat(), folder.path());
     let created = zk(&["create", "/greeting", "hello"]);
     assert_eq!(created.stdout, b"/greeting\n", "{}", said(&created));
-    // The fourth is the observer: it serves, too.
-    let observer = dev.ready["members"][3]["client"].as_str().expect("an address").to_owned();
+    // The fourth server is the observer, which also serves clients.
+    let observer = dev.ready["members"][3]["client"].as_str().expect("`client` is set").to_owned();
     let got = zk(&["get", "/greeting", "--servers", &observer]);
     assert_eq!(got.stdout, b"hello\n", "{}", said(&got));
 
     let (killed, pid) =
-        (dev.ready["leader"].as_str().expect("a leader").to_owned(), dev.leader()["pid"].as_u64().expect("a pid"));
+        (dev.ready["leader"].as_str().expect("`leader` is set").to_owned(), dev.leader()["pid"].as_u64().expect("`pid` is set"));
     kill(pid);
     dev.until("down", |member| member == killed);
     dev.until("leader", |member| member != killed);
@@ -182,25 +182,25 @@ fn an_ensemble_outlives_its_leader_and_its_clients_do_not_mind() {
 
 #[test]
 fn members_die_with_their_parent_however_that_dies() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let mut dev = Dev::start(&folder.path().join("dev"), base_port(), &["--members", "2"]);
     let pids = dev.pids();
     assert_eq!(pids.len(), 2);
-    dev.child.kill().expect("it runs");
-    wait("the members to die with it", || !pids.iter().any(|pid| is_running(*pid)));
+    dev.child.kill().expect("kill quorate dev");
+    wait("the members to exit", || !pids.iter().any(|pid| is_running(*pid)));
 }
 
 #[test]
 fn a_request_to_stop_is_heard_and_the_data_is_there_the_next_time() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let (dir, port) = (folder.path().join("dev"), base_port());
     let mut dev = Dev::start(&dir, port, &[]);
     let endpoints = dev.endpoints();
     let put = client(&["put", "k", "v", "--endpoints", &endpoints], folder.path());
     assert_eq!(put.stdout, b"OK\n", "{}", said(&put));
     signal(dev.child.id(), Signal::TERM);
-    assert!(dev.child.wait().expect("it ends").success());
-    assert!(!dev.pids().iter().any(|pid| is_running(*pid)), "all members ended");
+    assert!(dev.child.wait().expect("wait for quorate dev").success());
+    assert!(!dev.pids().iter().any(|pid| is_running(*pid)), "all members must have exited");
 
     let again = Dev::start(&dir, port, &[]);
     let got = client(&["get", "k", "--print-value-only", "--endpoints", &again.endpoints()], folder.path());
@@ -215,11 +215,11 @@ fn a_request_to_stop_is_heard_and_the_data_is_there_the_next_time() {
 
 #[test]
 fn a_dead_member_stays_dead_if_it_is_told_to_and_can_be_started_by_hand() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let dir = folder.path().join("dev");
     let mut dev = Dev::start(&dir, base_port(), &["--no-restart"]);
-    let killed = dev.ready["leader"].as_str().expect("a leader").to_owned();
-    kill(dev.leader()["pid"].as_u64().expect("a pid"));
+    let killed = dev.ready["leader"].as_str().expect("`leader` is set").to_owned();
+    kill(dev.leader()["pid"].as_u64().expect("`pid` is set"));
     dev.until("down", |member| member == killed);
     dev.until("leader", |member| member != killed);
     let mut by_hand = Command::new(env!("CARGO_BIN_EXE_quorate"))
@@ -228,20 +228,20 @@ fn a_dead_member_stays_dead_if_it_is_told_to_and_can_be_started_by_hand() {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
-        .expect("the binary runs");
+        .expect("spawn member");
     let back = dev.until("follower", |member| member == killed);
     assert_eq!(back["pid"], u64::from(by_hand.id()));
-    by_hand.kill().expect("it runs");
-    by_hand.wait().expect("it ends");
+    by_hand.kill().expect("kill member");
+    by_hand.wait().expect("wait for member");
 }
 
 #[test]
 fn what_is_wrong_is_said_in_one_line() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let port = base_port();
     let refused = |dir: &Path, more: &[&str]| {
         let started = Instant::now();
-        let output = command(dir, port, more).output().expect("the binary runs");
+        let output = command(dir, port, more).output().expect("run quorate");
         assert!(started.elapsed() < Duration::from_secs(20));
         assert_eq!(output.status.code(), Some(1), "{}", said(&output));
         assert_eq!(said(&output).lines().count(), 1, "{}", said(&output));
@@ -250,23 +250,23 @@ fn what_is_wrong_is_said_in_one_line() {
     };
 
     let foreign = folder.path().join("etcd");
-    std::fs::create_dir_all(foreign.join("member/snap")).expect("a folder");
-    std::fs::write(foreign.join("member/snap/db"), "").expect("a file");
+    std::fs::create_dir_all(foreign.join("member/snap")).expect("create directory");
+    std::fs::write(foreign.join("member/snap/db"), "").expect("write file");
     assert!(refused(&foreign, &[]).contains("holds a Go etcd's data (member)"));
     assert!(refused(&foreign, &["--fresh"]).contains("holds a Go etcd's data (member)"));
 
     let dir = folder.path().join("dev");
     drop(Dev::start(&dir, port, &["--members", "1"]));
-    let log = std::fs::read_dir(dir.join("m1/member/wal")).expect("a log").next().expect("a segment").expect("a segment").path();
-    let mut bytes = std::fs::read(&log).expect("it can be read");
+    let log = std::fs::read_dir(dir.join("m1/member/wal")).expect("list WAL directory").next().expect("WAL has a segment").expect("read directory entry").path();
+    let mut bytes = std::fs::read(&log).expect("read segment");
     let middle = bytes.len().min(600);
     bytes[middle - 88..middle].fill(0xff);
-    std::fs::write(&log, bytes).expect("it can be written");
+    std::fs::write(&log, bytes).expect("corrupt segment");
     let sentence = refused(&dir, &["--members", "1"]);
-    let name = log.file_name().expect("a name").to_string_lossy().into_owned();
+    let name = log.file_name().expect("segment has a file name").to_string_lossy().into_owned();
     assert!(sentence.contains("m1 does not start") && sentence.contains(&name), "{sentence}");
 
-    let holder = TcpListener::bind(("127.0.0.1", port + 1)).expect("the port was free");
+    let holder = TcpListener::bind(("127.0.0.1", port + 1)).expect("bind listener");
     let sentence = refused(&folder.path().join("other"), &["--members", "1"]);
     assert!(
         sentence.contains(&format!("port {} is taken by", port + 1)) && sentence.contains(&std::process::id().to_string()),
@@ -278,7 +278,7 @@ fn what_is_wrong_is_said_in_one_line() {
 #[test]
 fn clients_say_that_they_use_a_dev_cluster_and_a_backup_prefers_the_default_port() {
     use crate::support::network;
-    // In a network of its own, the default port is free.
+    // The default port is free in a private network namespace.
     network::run(&[], || {
         let (runtime_dir, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let _dev = Dev::start(&runtime_dir.path().join("dev"), 12379, &["--members", "1"]);

@@ -1,5 +1,5 @@
-//! The page of `quorate dev` and that of a running member, as a browser and as a stranger see them. `crates/common/runtime/src/page/browser` holds what
-//! runs in the browser.
+//! HTTP-level tests of the `quorate dev` page and a member's status page, including unauthorized access. The browser code is in
+//! `crates/common/runtime/src/page/browser`.
 
 use crate::support::zookeeper::{self, Ensemble, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, said, wait};
@@ -10,7 +10,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-/// Where the page is, and its key.
+/// The page's address and access key.
 struct Page {
     address: String,
     key: String,
@@ -18,26 +18,26 @@ struct Page {
 
 impl Page {
     fn of(dev: &Dev) -> Page {
-        let page = dev.ready["page"].as_str().expect("an address");
-        let (address, key) = page.strip_prefix("http://").and_then(|page| page.split_once("/#")).expect("a key");
+        let page = dev.ready["page"].as_str().expect("`page` is set");
+        let (address, key) = page.strip_prefix("http://").and_then(|page| page.split_once("/#")).expect("page URL has a key");
         Page { address: address.to_owned(), key: key.to_owned() }
     }
 
     fn send(&self, request: &str) -> BufReader<TcpStream> {
-        let mut stream = TcpStream::connect(&self.address).expect("it listens");
-        stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a time");
-        stream.write_all(request.as_bytes()).expect("it reads");
+        let mut stream = TcpStream::connect(&self.address).expect("connect to page");
+        stream.set_read_timeout(Some(Duration::from_secs(20))).expect("set read timeout");
+        stream.write_all(request.as_bytes()).expect("send request");
         BufReader::new(stream)
     }
 
-    /// A whole answer.
+    /// Sends a request and returns the full response.
     fn ask(&self, method: &str, path: &str, headers: &str, body: &str) -> String {
         let host = if headers.contains("host: ") { String::new() } else { format!("host: {}\r\n", self.address) };
         let length = body.len();
         let request =
             format!("{method} {path} HTTP/1.1\r\n{host}{headers}connection: close\r\ncontent-length: {length}\r\n\r\n{body}");
         let mut answer = String::new();
-        self.send(&request).read_to_string(&mut answer).expect("an answer");
+        self.send(&request).read_to_string(&mut answer).expect("read response");
         answer
     }
 
@@ -45,49 +45,49 @@ impl Page {
         self.ask("POST", "/order", &format!("x-quorate-key: {}\r\n", self.key), order)
     }
 
-    /// Reads events until the cluster is as wanted.
+    /// Reads server-sent events until a view satisfies `is_wanted`.
     fn until(&self, what: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
         let events = self.send(&format!("GET /events HTTP/1.1\r\nhost: {}\r\n\r\n", self.address));
         let views = events.lines().map_while(Result::ok).filter_map(|line| {
             let view = line.strip_prefix("data: ")?;
-            Some(serde_json::from_str::<Value>(view).expect("JSON"))
+            Some(serde_json::from_str::<Value>(view).expect("valid JSON"))
         });
-        views.take(2_000).find(is_wanted).unwrap_or_else(|| panic!("{what} never came"))
+        views.take(2_000).find(is_wanted).unwrap_or_else(|| panic!("timed out waiting for {what}"))
     }
 }
 
 fn role<'a>(view: &'a Value, member: &str) -> &'a str {
-    let members = view["members"].as_array().expect("members");
+    let members = view["members"].as_array().expect("`members` is an array");
     members.iter().find(|found| found["name"] == member).and_then(|member| member["role"].as_str()).unwrap_or_default()
 }
 
 #[test]
 fn the_page_shows_the_cluster_and_does_what_it_is_told() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let dev = Dev::start(&folder.path().join("dev"), base_port(), &[]);
     let page = Page::of(&dev);
     assert!(page.ask("GET", "/", "", "").contains("<title>Quorate</title>"));
-    let leader = dev.ready["leader"].as_str().expect("a leader");
+    let leader = dev.ready["leader"].as_str().expect("`leader` is set");
     let view = page.until("a leader", |view| role(view, leader) == "leader");
     assert_eq!(view["reigns"][0]["leader"], leader);
 
     assert!(page.order(r#"{"write":"from the page"}"#).starts_with("HTTP/1.1 204"));
     page.until("the write", |view| view["writes"][0]["failed"].is_null() && view["writes"][0]["took"].is_u64());
-    let other = ["m1", "m2", "m3"].into_iter().find(|name| *name != leader).expect("there are three");
+    let other = ["m1", "m2", "m3"].into_iter().find(|name| *name != leader).expect("cluster has a follower");
     page.order(&format!(r#"{{"pause":"{other}"}}"#));
     page.until("the pause", |view| role(view, other) == "paused");
     page.order(&format!(r#"{{"continue":"{other}"}}"#));
-    page.until("its end", |view| role(view, other) == "follower");
+    page.until("the member to resume", |view| role(view, other) == "follower");
     page.order(r#"{"steady":true}"#);
     page.order(&format!(r#"{{"kill":"{leader}"}}"#));
-    page.until("a write that waits", |view| view["waiting"].as_array().is_some_and(|waiting| !waiting.is_empty()));
-    let view = page.until("another leader", |view| view["reigns"].as_array().is_some_and(|reigns| reigns.len() > 1));
+    page.until("a pending write", |view| view["waiting"].as_array().is_some_and(|waiting| !waiting.is_empty()));
+    let view = page.until("a new leader", |view| view["reigns"].as_array().is_some_and(|reigns| reigns.len() > 1));
     assert_ne!(view["reigns"][1]["leader"], leader);
 }
 
 #[test]
 fn an_ensemble_is_shown_and_written_to_as_well() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let dev = Dev::start(&folder.path().join("dev"), base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]);
     let page = Page::of(&dev);
     page.order(r#"{"steady":true}"#);
@@ -97,12 +97,12 @@ fn an_ensemble_is_shown_and_written_to_as_well() {
     let view = page.until("two writes", written);
     assert_eq!((&view["era"], &view["numbers"][1]), (&"epoch".into(), &"commit".into()));
     page.order(r#""add""#);
-    page.until("a refusal", |view| view["story"].to_string().contains("change with their configuration files"));
+    page.until("the command to be rejected", |view| view["story"].to_string().contains("change with their configuration files"));
 }
 
 #[test]
 fn a_member_tells_nothing_of_the_time_before_it_came_and_stays_away_once_it_was_removed() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let dev = Dev::start(&folder.path().join("dev"), base_port_of(5, &[0, 1]), &[]);
     let page = Page::of(&dev);
     for member in ["m4", "m5"] {
@@ -113,41 +113,41 @@ fn a_member_tells_nothing_of_the_time_before_it_came_and_stays_away_once_it_was_
                     .as_array()
                     .is_some_and(|members| members.iter().all(|one| one["numbers"][1] == members[0]["numbers"][1]))
         });
-        let members = view["members"].as_array().expect("members");
-        let url = members.last().and_then(|member| member["client"].as_str()).expect("an address").to_owned();
-        let status = http_get(&url, "/quorate/status").expect("it runs");
-        let status: Value = serde_json::from_str(status.split_once("\r\n\r\n").expect("an answer").1).expect("JSON");
-        let (id, decisions) = (status["id"].as_str().expect("an id"), status["decisions"].as_array().expect("decisions"));
+        let members = view["members"].as_array().expect("`members` is an array");
+        let url = members.last().and_then(|member| member["client"].as_str()).expect("`client` is set").to_owned();
+        let status = http_get(&url, "/quorate/status").expect("fetch status");
+        let status: Value = serde_json::from_str(status.split_once("\r\n\r\n").expect("response has a body").1).expect("valid JSON");
+        let (id, decisions) = (status["id"].as_str().expect("`id` is set"), status["decisions"].as_array().expect("`decisions` is an array"));
         let told = |decision: &&Value| decision["event"]["kind"] == "membership_changed";
         assert!(decisions.iter().filter(told).all(|decision| decision.to_string().contains(id)), "{status}");
     }
-    // Somebody else asks for it, not the page.
+    // Remove the member through the CLI instead of the page.
     let endpoints = dev.endpoints();
     let removal =
         Command::new(env!("CARGO_BIN_EXE_quorate")).args(["member", "remove", "m5", "--endpoints", &endpoints]).output();
-    let removal = removal.expect("the binary runs");
+    let removal = removal.expect("run quorate");
     assert!(removal.status.success(), "{}", said(&removal));
     let is_over = |view: &Value| view["story"].to_string().contains("m5 is down");
-    let view = page.until("its end", is_over);
+    let view = page.until("m5 to exit", is_over);
     assert_eq!(role(&view, "m5"), "removed", "{view}");
 }
 
-/// Cuts the leader off from both others: another one leads. Then it is let in again, and follows.
+/// Partitions the leader and expects a new one. After the partition heals, the old leader must follow.
 fn a_leader_is_cut_off(dev: &Dev) {
     let page = Page::of(dev);
-    let leader = dev.ready["leader"].as_str().expect("a leader");
+    let leader = dev.ready["leader"].as_str().expect("`leader` is set");
     let others: Vec<&str> = ["m1", "m2", "m3"].into_iter().filter(|name| *name != leader).collect();
     let links = |view: &Value, state: &str| {
-        let links = view["links"].as_array().expect("links");
+        let links = view["links"].as_array().expect("`links` is an array");
         links.iter().filter(|link| link["state"] == state).count()
     };
-    page.until("all links", |view| links(view, "up") == 3);
+    page.until("all links to be up", |view| links(view, "up") == 3);
     for other in &others {
         page.order(&format!(r#"{{"cut":["{leader}","{other}"]}}"#));
     }
-    let view = page.until("another leader", |view| others.iter().any(|other| role(view, other) == "leader"));
+    let view = page.until("a new leader", |view| others.iter().any(|other| role(view, other) == "leader"));
     assert_eq!((links(&view, "cut"), links(&view, "up")), (2, 1));
-    // Nobody has died: its process is there and answers.
+    // The partitioned leader is still running and responsive.
     assert!(!["down", "silent", ""].contains(&role(&view, leader)), "{view}");
     page.order(r#"{"write":"while the link is cut"}"#);
     page.until("a write", |view| {
@@ -160,22 +160,23 @@ fn a_leader_is_cut_off(dev: &Dev) {
         let leads = ["m1", "m2", "m3"].into_iter().filter(|name| role(view, name) == "leader").count();
         leads == 1 && role(view, leader) == "follower" && links(view, "up") == 3
     };
-    page.until("one cluster again", is_whole);
+    page.until("the partition to heal", is_whole);
 }
 
 #[test]
 fn a_member_that_is_cut_off_leads_no_more_and_follows_once_the_links_are_healed() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     a_leader_is_cut_off(&Dev::start(&folder.path().join("dev"), base_port(), &[]));
 }
 
 #[test]
 fn a_server_that_is_cut_off_leads_no_more_and_follows_once_the_links_are_healed() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     a_leader_is_cut_off(&Dev::start(&folder.path().join("dev"), base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]));
 }
 
-/// The variable alone cuts nothing: it takes a pipe, which only a parent can give.
+/// The environment variable alone cannot partition a member. That also requires a pipe, which only the parent process can
+/// provide.
 #[test]
 fn links_of_a_member_that_was_given_no_pipe_cannot_be_cut() {
     let ports = free_ports(4);
@@ -187,20 +188,20 @@ fn links_of_a_member_that_was_given_no_pipe_cannot_be_cut() {
     cluster.wait_healthy();
 }
 
-/// What the page of a running member is told.
+/// Fetches the current view from a member's status page.
 fn view_at(url: &str) -> Option<Value> {
     let answer = http_get(url, "/quorate/events")?;
     let (_, event) = answer.split_once("data: ")?;
     serde_json::from_str(event.lines().next()?).ok()
 }
 
-/// Looks at the pages of these members until each shows one leader and two that follow or are connected.
+/// Polls the status pages until each shows one leader and two followers or connected peers.
 fn looked_at(urls: &[String]) -> Vec<Value> {
     let mut views = Vec::new();
     wait("all pages to show one leader", || {
         views = urls.iter().filter_map(|url| view_at(url)).collect();
         let is_settled = |view: &Value| {
-            let members = view["members"].as_array().expect("members");
+            let members = view["members"].as_array().expect("`members` is an array");
             let count = |roles: &[&str]| {
                 members.iter().filter(|member| roles.contains(&member["role"].as_str().unwrap_or_default())).count()
             };
@@ -219,7 +220,7 @@ fn looked_at(urls: &[String]) -> Vec<Value> {
         assert!(http_get(url, "/quorate/").is_some_and(|answer| answer.contains("<title>Quorate</title>")), "{url}");
         assert!(
             http_get(url, "/quorate/order").is_some_and(|answer| answer.starts_with("HTTP/1.1 404")),
-            "it is for looking only"
+            "status page must be read-only"
         );
     }
     views
@@ -227,19 +228,19 @@ fn looked_at(urls: &[String]) -> Vec<Value> {
 
 #[test]
 fn a_running_member_shows_the_cluster_and_none_of_its_keys() {
-    // A member of Go's is seen, too, if there is one.
+    // Include a Go member if Go etcd is installed.
     let third = if peer("etcd-3.5.16/etcd").is_some() { Kind::Go } else { Kind::Quorate };
     let cluster = Cluster::start_with(&[Kind::Quorate, Kind::Quorate, third], &[], &[]);
     let put = Command::new(env!("CARGO_BIN_EXE_quorate"))
         .args(["put", "secret-key", "secret-value", "--endpoints", &cluster.members[0].client])
         .output()
-        .expect("the binary runs");
+        .expect("run quorate");
     assert!(put.status.success(), "{}", said(&put));
     let urls: Vec<String> =
         cluster.members.iter().filter(|member| member.kind == Kind::Quorate).map(|member| member.client.clone()).collect();
     for view in looked_at(&urls) {
         assert!(!view.to_string().contains("secret"), "{view}");
-        let connected = view["links"].as_array().expect("links").iter().filter(|link| link["state"] == "up").count();
+        let connected = view["links"].as_array().expect("`links` is an array").iter().filter(|link| link["state"] == "up").count();
         assert_eq!(connected, 2, "{view}");
     }
 }
@@ -261,7 +262,7 @@ fn a_running_server_shows_the_ensemble_at_its_port_for_metrics() {
 
 #[test]
 fn strangers_may_look_and_no_more() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let dev = Dev::start(&folder.path().join("dev"), base_port(), &["--members", "1"]);
     let page = Page::of(&dev);
     let (kill, key) = (r#"{"kill":"m1"}"#, format!("x-quorate-key: {}\r\n", page.key));
@@ -276,7 +277,7 @@ fn strangers_may_look_and_no_more() {
     }
     let answer = page.order("kill m1");
     assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("that is no order"), "{answer}");
-    assert!(!page.ask("GET", "/", "", "").contains(&page.key), "who only looks does not learn the key");
+    assert!(!page.ask("GET", "/", "", "").contains(&page.key), "page must not expose the key");
     assert_eq!(role(&page.until("the member", |view| view["members"].is_array()), "m1"), "leader");
 }
 
@@ -284,6 +285,6 @@ fn strangers_may_look_and_no_more() {
 fn the_types_of_the_page_fit_together() {
     let Some(typescript) = peer("node-typescript/node_modules/typescript/bin/tsc") else { return };
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../common/runtime/src/page/browser/tsconfig.json");
-    let checked = Command::new("node").arg(typescript).args(["--project", page]).output().expect("node runs");
+    let checked = Command::new("node").arg(typescript).args(["--project", page]).output().expect("run node");
     assert!(checked.status.success(), "{}{}", String::from_utf8_lossy(&checked.stdout), said(&checked));
 }

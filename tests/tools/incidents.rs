@@ -1,18 +1,18 @@
-//! What happens to clusters at night, and what `quorate why` makes of it in the morning: it names what was done, and nothing else.
+//! Injects faults into real clusters and checks that `quorate why` reports exactly the injected cause.
 //!
-//! Each test does one thing to real processes, then reads the journals of all members that keep one. The quickest run with all others; `cargo xtask
-//! prove` runs the rest. Those with Go's and Java's servers are in `originals::incidents`.
+//! Each test injects one fault, then reads the journals of all members that keep one. The fastest tests run by default, and
+//! `cargo xtask prove` runs the rest. Mixed-cluster tests are in `originals::incidents`.
 //!
-//! | done | etcd | ZooKeeper | with Go's or Java's servers |
+//! | Fault | etcd | ZooKeeper | With Go or Java servers |
 //! |---|---|---|---|
-//! | killed, told to stop, paused | x | x | x |
-//! | disk that hangs, clock that is set | x | x | |
-//! | link cut in both directions | x | x | x |
-//! | link cut in one direction, or again and again | x | x | |
-//! | leadership moved by hand, log damaged, network too slow | x | | |
-//! | majority lost | x | x | x |
-//! | all killed at once | x | x | |
-//! | disk full, leader removed | x | | |
+//! | kill, graceful stop, pause | x | x | x |
+//! | disk stall, clock jump | x | x | |
+//! | symmetric partition | x | x | x |
+//! | one-way partition, flapping link | x | x | |
+//! | manual leadership transfer, corrupt WAL, slow network | x | | |
+//! | quorum loss | x | x | x |
+//! | all members killed | x | x | |
+//! | full disk, leader removal | x | | |
 
 pub mod etcd;
 pub mod network;
@@ -27,23 +27,21 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// What is said of an incident, whoever was hit.
+/// A cause that `quorate why` can report, independent of the affected member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cause {
     Killed,
-    /// It was killed or stopped, and only its own journal would say which.
+    /// Killed or stopped. Only the member's own journal distinguishes the two.
     Ended,
     Stopped,
     Moved,
-    /// It was stopped or moved, and only its own journal would say which.
+    /// A graceful stop or a manual transfer. Only the member's own journal distinguishes the two.
     HandedOver,
     Paused,
     HungDisk,
-    /// Nothing came through, in either direction.
+    /// Traffic was blocked in both directions.
     Cut,
-    /// What it sent did not arrive.
     Mute,
-    /// What it was sent did not arrive.
     Deaf,
     Flapping,
     ClockSet,
@@ -52,16 +50,15 @@ pub enum Cause {
     SlowNetwork,
     FullDisk,
     Removed,
-    /// All members, at the same time.
     AllStopped,
 }
 
 impl Cause {
-    /// Whether this may pass for `other` where journals are missing.
+    /// Whether this cause may be reported as `other` when journals are missing.
     fn looks_like(self, other: Cause) -> bool {
         match other {
             Cause::HandedOver => matches!(self, Cause::Stopped | Cause::Moved | Cause::HungDisk | Cause::Removed),
-            // Whoever lost one direction was cut off in that.
+            // A one-way partition is still a partition.
             Cause::Cut => matches!(self, Cause::Mute | Cause::Deaf | Cause::Flapping),
             Cause::Killed => matches!(self, Cause::AllStopped | Cause::FullDisk),
             Cause::Ended => matches!(self, Cause::Killed | Cause::Stopped | Cause::AllStopped),
@@ -70,7 +67,7 @@ impl Cause {
     }
 }
 
-/// Words that stand in no other cause's sentence.
+/// A phrase that uniquely identifies each cause in the output.
 const SENTENCES: [(Cause, &str); 18] = [
     (Cause::Killed, "process died"),
     (Cause::Ended, "process ended: "),
@@ -92,7 +89,7 @@ const SENTENCES: [(Cause, &str); 18] = [
     (Cause::AllStopped, "all members had stopped"),
 ];
 
-/// The incident that this thread is about, as its test is called.
+/// Derives the incident's name from the current test's name.
 fn incident() -> String {
     let thread = std::thread::current();
     let name =
@@ -100,32 +97,34 @@ fn incident() -> String {
     name.replace("::", ": ").replace('_', " ")
 }
 
-/// All that `quorate why` says of these folders.
+/// Returns the output of `quorate why --all` for `dirs`.
 pub fn told(folders: &[PathBuf]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["why", "--all"]).args(folders).output().expect("quorate runs");
+    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["why", "--all"]).args(folders).output().expect("run quorate");
     assert!(output.status.success(), "{}", said(&output));
-    String::from_utf8(output.stdout).expect("text")
+    String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
-/// The last end of `leader` must be put down to `causes`. A machine that is busy may have had other leaders before.
+/// Asserts that `leader`'s latest loss of leadership is attributed to `causes`. A busy machine may have caused earlier leader
+/// changes.
 ///
-/// A member whose disk hung, or that was paused, writes its journal after the others. Until then the story may say less, but nothing wrong.
+/// A member that was paused or whose disk stalled writes its journal late. Until then, the explanation may be incomplete but not
+/// incorrect.
 pub fn assert_end_names(causes: &[Cause], leader: &str, folders: &[PathBuf]) {
     let mut found = None;
-    wait(&format!("the end of {leader} to be told"), || {
+    wait(&format!("{leader}'s loss of leadership to be reported"), || {
         found = last_end(leader, folders);
         found.is_some()
     });
-    let (mut story, begin) = (found.expect("waited for it"), Instant::now());
+    let (mut story, begin) = (found.expect("leader change is reported"), Instant::now());
     wait("all journals to be written", || {
-        story = last_end(leader, folders).expect("it was told");
+        story = last_end(leader, folders).expect("leader change is reported");
         let (_, named) = named(&story);
         named == causes || !is_true(&named, causes) || begin.elapsed() > Duration::from_secs(20)
     });
     assert_names(causes, &story, folders);
 }
 
-/// Whether all that is named was done, or may pass for what was done.
+/// Whether every reported cause was injected, or is a less specific form of one that was.
 fn is_true(named: &[Cause], causes: &[Cause]) -> bool {
     named.iter().all(|named| causes.contains(named) || causes.iter().any(|cause| cause.looks_like(*named)))
 }
@@ -135,7 +134,7 @@ fn last_end(leader: &str, folders: &[PathBuf]) -> Option<String> {
     all.split("\n\n").filter(|story| story.contains(&format!("Before, {leader} led"))).last().map(str::to_owned)
 }
 
-/// What the sentences that give reasons name.
+/// Extracts the reason lines and the causes that they mention.
 fn named(story: &str) -> (String, Vec<Cause>) {
     let why: Vec<&str> = story.lines().filter(|line| line.starts_with("Why: ") || line.starts_with("Also: ")).collect();
     let why = why.join(" ");
@@ -143,18 +142,18 @@ fn named(story: &str) -> (String, Vec<Cause>) {
     (why, named)
 }
 
-/// The sentence that gives the reason must be that of `causes`, and of nothing else.
+/// Asserts that `explanation` reports exactly `causes`.
 pub fn assert_names(causes: &[Cause], story: &str, folders: &[PathBuf]) {
     let (why, named) = named(story);
     report(causes, &why, named == causes);
     if named != causes {
         show(folders);
-        panic!("{causes:?} was done, and {named:?} is said:\n{story}");
+        panic!("injected {causes:?}, but reported {named:?}:\n{story}");
     }
     eprintln!("{causes:?}: {story}");
 }
 
-/// Whoever has lost some of the journals learns less, and nothing that is wrong.
+/// Asserts that no proper subset of the journals yields an incorrect cause.
 pub fn assert_part_is_true(causes: &[Cause], leader: &str, folders: &[PathBuf]) {
     for chosen in 1..(1_usize << folders.len()) - 1 {
         let part: Vec<PathBuf> =
@@ -165,7 +164,7 @@ pub fn assert_part_is_true(causes: &[Cause], leader: &str, folders: &[PathBuf]) 
         if !is_true(&named, causes) {
             report(causes, &format!("from {part:?}: {why}"), false);
             show(folders);
-            panic!("{causes:?} was done, and {named:?} is said from {part:?}:\n{story}");
+            panic!("injected {causes:?}, but reported {named:?} from {part:?}:\n{story}");
         }
     }
 }
@@ -178,15 +177,15 @@ fn show(folders: &[PathBuf]) {
     }
 }
 
-/// A row for the table that `cargo xtask prove` shows at the end: the incident, what was done, what is said, and whether that is right.
+/// Appends a row to the summary table of `cargo xtask prove`: incident, injected causes, verdict and reported reason.
 fn report(causes: &[Cause], why: &str, is_right: bool) {
     let Some(path) = std::env::var_os("QUORATE_INCIDENTS_REPORT") else { return };
     let row = format!("{}\t{causes:?}\t{}\t{why}\n", incident(), if is_right { "right" } else { "WRONG" });
     let file = File::options().create(true).append(true).open(path);
-    file.and_then(|mut file| file.write_all(row.as_bytes())).expect("the report can be written");
+    file.and_then(|mut file| file.write_all(row.as_bytes())).expect("write report");
 }
 
-/// For so long something goes on that is to be noticed.
+/// Keeps a fault active for one to two times `seconds`, depending on the variation.
 pub fn while_it_lasts(seconds: u64) {
     std::thread::sleep(Duration::from_secs(seconds) + Duration::from_secs(seconds) * variation::drawn("length", 5) as u32 / 4);
 }

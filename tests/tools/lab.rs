@@ -1,4 +1,4 @@
-//! `quorate lab`, as a browser and as a stranger see it. `crates/tools/lab/src/browser` holds what runs in the browser.
+//! HTTP-level tests of `quorate lab`, including cross-origin requests. The browser code is in `crates/tools/lab/src/browser`.
 
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// A laboratory at a port of its own.
+/// A `quorate lab` process on an ephemeral port.
 pub struct Lab {
     process: Child,
     /// `127.0.0.1:PORT`
@@ -23,47 +23,47 @@ impl Drop for Lab {
 impl Lab {
     pub fn start() -> Lab {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        let mut process = command.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("it starts");
+        let mut process = command.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
         let mut line = String::new();
-        BufReader::new(process.stdout.take().expect("its output")).read_line(&mut line).expect("a line");
-        let address = line.strip_prefix("http://").and_then(|line| line.split_once('/')).expect("an address").0.to_owned();
+        BufReader::new(process.stdout.take().expect("stdout is piped")).read_line(&mut line).expect("read first line");
+        let address = line.strip_prefix("http://").and_then(|line| line.split_once('/')).expect("first line is a URL").0.to_owned();
         Lab { process, address }
     }
 
-    /// Headers and body of an answer.
+    /// Sends a request and returns the response's head and body.
     fn ask(&self, request: &str, headers: &str, body: &str) -> (String, String) {
         let host = if headers.contains("host: ") { String::new() } else { format!("host: {}\r\n", self.address) };
-        let mut stream = TcpStream::connect(&self.address).expect("it listens");
-        stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a time");
+        let mut stream = TcpStream::connect(&self.address).expect("connect to lab");
+        stream.set_read_timeout(Some(Duration::from_secs(60))).expect("set read timeout");
         let length = body.len();
         let head = format!("{request} HTTP/1.1\r\n{host}{headers}connection: close\r\ncontent-length: {length}\r\n\r\n");
-        stream.write_all((head + body).as_bytes()).expect("it reads");
+        stream.write_all((head + body).as_bytes()).expect("send request");
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("an answer");
-        let (head, body) = answer.split_once("\r\n\r\n").expect("headers");
+        stream.read_to_string(&mut answer).expect("read response");
+        let (head, body) = answer.split_once("\r\n\r\n").expect("response has a head");
         (head.to_owned(), body.to_owned())
     }
 
     fn json(&self, request: &str, body: &str) -> Value {
         let (head, body) = self.ask(request, "", body);
         assert!(head.starts_with("HTTP/1.1 200"), "{request}: {head}\n{body}");
-        serde_json::from_str(&body).expect("JSON")
+        serde_json::from_str(&body).expect("valid JSON")
     }
 }
 
 fn steps(film: &Value) -> impl Iterator<Item = &Value> {
-    film["takes"].as_array().expect("takes").iter().flat_map(|take| take["steps"].as_array().expect("steps"))
+    film["takes"].as_array().expect("`takes` is an array").iter().flat_map(|take| take["steps"].as_array().expect("`steps` is an array"))
 }
 
 fn last_members(film: &Value) -> &Value {
-    &steps(film).last().expect("a step")["moments"].as_array().expect("moments").last().expect("one at least")["members"]
+    &steps(film).last().expect("recording has a step")["moments"].as_array().expect("`moments` is an array").last().expect("`moments` is not empty")["members"]
 }
 
 #[test]
 fn every_story_plays_to_its_end() {
     let lab = Lab::start();
     let stories = lab.json("GET /stories", "");
-    let ids: Vec<&str> = stories.as_array().expect("a list").iter().filter_map(|story| story["id"].as_str()).collect();
+    let ids: Vec<&str> = stories.as_array().expect("response is an array").iter().filter_map(|story| story["id"].as_str()).collect();
     assert_eq!((ids.len(), ids[0]), (28, "R1"));
     for id in ids {
         let film = lab.json(&format!("GET /story/{id}"), "");
@@ -72,7 +72,7 @@ fn every_story_plays_to_its_end() {
             assert!(step["moments"].as_array().is_some_and(|moments| !moments.is_empty()), "{id}: {step}");
         }
         if id == "R7" {
-            // The page shows the leader's table in the steps whose narration uses this term of the Raft paper.
+            // The page shows the leader's progress table in steps whose narration mentions `matchIndex`.
             let names_table = |step: &&Value| step["en"].as_str().is_some_and(|text| text.contains("matchIndex"));
             assert!(steps(&film).filter(names_table).any(|step| step["moments"].to_string().contains(r#""progress":"#)));
         }

@@ -15,7 +15,7 @@ const OBSERVER: usize = 3;
 fn start([first, second, observer]: [Kind; 3], settings: &[&str]) -> Ensemble {
     let setup = Setup { observers: 1, settings, ..Setup::default() };
     let mut ensemble = Ensemble::prepare(&[first, second, Kind::Quorate, observer], &setup);
-    // Of the first two, the larger id wins.
+    // Of the first two servers started, the higher id wins.
     for servers in [[0, LEADER], [1, OBSERVER]] {
         servers.into_iter().for_each(|server| ensemble.servers[server].spawn());
         ensemble.wait_serving();
@@ -32,7 +32,7 @@ fn sync(xid: i32) -> RequestWithHeader {
 #[test]
 fn pipelined_writes_keep_their_order_through_a_stall() {
     let ensemble = start([Kind::Quorate; 3], &["syncLimit=300"]);
-    // It fills the queues, and then fails without filling the disk.
+    // This write fills the queues, then fails, so it does not fill the disk.
     let large = WriteOp::SetData { path: "/missing".to_owned(), data: Some(vec![0; 1_000_000].into()), version: -1 };
     let pair = |n: i32| [RequestWithHeader::write(2 * n, large.clone()), RequestWithHeader::write(2 * n + 1, set("/node"))];
     let pairs: Vec<_> = (1..=80).map(pair).collect();
@@ -46,20 +46,20 @@ fn pipelined_writes_keep_their_order_through_a_stall() {
         others().for_each(|other| signal(other.pid(), Signal::CONT));
         client.send_bytes(&unsent);
         for [large, small] in &pairs {
-            assert_eq!(client.answer(large).expect("a response").err(), Some(ErrorCode::NoNode.number()));
+            assert_eq!(client.answer(large).expect("receive reply").err(), Some(ErrorCode::NoNode.number()));
             assert_eq!(client.answer(small).map(version), versions.next());
         }
     }
 }
 
-/// A sync works at every server, also between pipelined writes. Without a quorum it gets no response.
+/// A sync succeeds on every server, even between pipelined writes, but gets no reply without a quorum.
 pub fn assert_sync_needs_a_quorum(learners: [Kind; 3]) {
     let mut ensemble = start(learners, &["syncLimit=300"]);
     let mut clients: Vec<Client> = ensemble.servers.iter().map(Client::new).collect();
     let request = |xid| if xid % 2 == 0 { sync(xid) } else { RequestWithHeader::write(xid, set("/node")) };
     let pipeline: Vec<_> = (1..=40).map(request).collect();
     for (client, written) in clients.iter_mut().zip((0..).step_by(20)) {
-        client.ask(sync(1)).expect("a response").expect("a sync");
+        client.ask(sync(1)).expect("receive reply").expect("sync succeeds");
         assert_eq!(client.version("/node"), Some(written));
         client.send(&pipeline);
         assert!(pipeline.iter().all(|request| matches!(client.answer(request), Some(Ok(_)))));
@@ -102,7 +102,7 @@ pub fn assert_read_only_mode_shows_the_log(learners: [Kind; 3]) {
     wait("the server to rejoin", || is_member(server));
     let mut client = Client::new(server);
     assert_eq!(client.version("/node"), Some(50));
-    assert_eq!(client.ask(get(1, "/uncommitted")).expect("a response").err(), Some(ErrorCode::NoNode.number()));
+    assert_eq!(client.ask(get(1, "/uncommitted")).expect("receive reply").err(), Some(ErrorCode::NoNode.number()));
 }
 
 #[test]

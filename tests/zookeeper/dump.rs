@@ -1,4 +1,4 @@
-//! `kill -3`, which people send to a server that hangs.
+//! SIGQUIT (`kill -3`), which operators send to diagnose a hung server.
 
 use crate::support::signal;
 use crate::support::wait;
@@ -14,7 +14,7 @@ fn sigquit_is_answered_with_what_the_server_is_busy_with_and_it_goes_on() {
         signal(server.pid(), Signal::QUIT);
     }
     let said = |server: usize, text: &str| ensemble.servers[server].log().contains(text);
-    wait("the leader's word", || said(leader, "last decisions:"));
+    wait("the leader's dump", || said(leader, "last decisions:"));
     let log = ensemble.servers[leader].log();
     for text in [
         "SIGQUIT: what process",
@@ -26,9 +26,9 @@ fn sigquit_is_answered_with_what_the_server_is_busy_with_and_it_goes_on() {
     ] {
         assert!(log.contains(text), "{text}: {log}");
     }
-    wait("a follower's word", || follower.log().contains(&format!("follower of server {}, epoch 1", leader + 1)));
+    wait("the follower's dump", || follower.log().contains(&format!("follower of server {}, epoch 1", leader + 1)));
 
     ensemble.wait_serving();
     signal(follower.pid(), Signal::QUIT);
-    wait("its second answer", || follower.log().matches("last decisions:").count() == 2);
+    wait("the follower's second dump", || follower.log().matches("last decisions:").count() == 2);
 }

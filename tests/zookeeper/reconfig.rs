@@ -30,7 +30,7 @@ fn zk(server: &Server, line: &str) -> String {
             .args(["zk", "--timeout=20", "--servers", &server.address()])
             .args(line.split(' '))
             .output()
-            .expect("the binary runs");
+            .expect("run quorate");
         print!("{}", said(&output));
         printed = String::from_utf8_lossy(&output.stdout).into_owned();
         output.status.success()
@@ -50,7 +50,7 @@ fn wait_for_members(ensemble: &Ensemble, ids: &[usize]) {
 }
 
 fn run(command: &mut Command) {
-    assert!(command.status().expect("the program runs").success(), "{command:?}");
+    assert!(command.status().expect("run command").success(), "{command:?}");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn an_ensemble_grows_on_one_client_port_and_restarts_from_outdated_templates() {
         zk(&ensemble.servers[0], &format!("reconfig --add {}", line(3)));
         wait_for_members(&ensemble, &[1, 2, 3]);
 
-        // By its template, server 1 would be a quorum alone.
+        // According to its template, server 1 alone would be a quorum.
         ensemble.kill_all();
         for (index, server) in ensemble.servers.iter_mut().enumerate() {
             start_from_template(server, &lines[..=index]);

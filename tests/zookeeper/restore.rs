@@ -1,5 +1,5 @@
-//! The admin command `restore`: whatever happens meanwhile, all servers end with the same tree, and an answer means that it is the snapshot's.
-//! The disks forget what was not synced.
+//! The `restore` admin command. Despite concurrent failures, all servers must converge on one tree, and a successful response
+//! means that it is the snapshot's. The test disks discard unsynced writes.
 
 use crate::support::zookeeper::admin::{Reply, SUPER, request, upload};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
@@ -32,7 +32,7 @@ fn start(servers: usize, settings: &[&str]) -> Ensemble {
     ensemble
 }
 
-/// A client that never closes its session, which lasts two seconds.
+/// A client with a 2 s session that it never closes.
 struct Client(TcpStream);
 
 impl Client {
@@ -54,26 +54,26 @@ impl Client {
         self.0.read_exact(&mut answer).ok().map(|()| answer)
     }
 
-    /// The zxid with which a node was created, if it was.
+    /// Creates a node and returns its zxid, or `None` on failure.
     fn create(&mut self, path: &str, mode: CreateMode) -> Option<i64> {
         let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
         let call = RequestWithHeader::write(1, WriteOp::Create { path: path.to_owned(), data: None, acl, mode, op: 1 });
         let answer = self.ask(|out| call.encode(out))?;
-        (answer[12..16] == [0; 4]).then(|| i64::from_be_bytes(answer[4..12].try_into().expect("eight bytes")))
+        (answer[12..16] == [0; 4]).then(|| i64::from_be_bytes(answer[4..12].try_into().expect("slice has 8 bytes")))
     }
 }
 
 #[track_caller]
 fn create(server: &Server, path: &str, mode: CreateMode) -> i64 {
     server.wait_serving();
-    Client::connect(server.client).and_then(|mut client| client.create(path, mode)).expect("a new node")
+    Client::connect(server.client).and_then(|mut client| client.create(path, mode)).expect("create node")
 }
 
-/// All that a server holds: its snapshot, without the head and the seals.
+/// Loads a server's tree from its snapshot, skipping the header and the trailing seals.
 fn tree(server: &Server) -> Tree {
     let file = Bytes::from(server.snapshot());
     let mut pieces = [Bytes::from_static(&[0; 8]), file.slice(16..file.len() - 67)].into_iter();
-    Tree::restore_with(Settings::default(), &mut pieces).expect("a tree")
+    Tree::restore_with(Settings::default(), &mut pieces).expect("valid snapshot")
 }
 
 fn top_nodes(tree: &Tree) -> Vec<String> {
@@ -83,14 +83,15 @@ fn top_nodes(tree: &Tree) -> Vec<String> {
     paths
 }
 
-/// Once all sessions have expired, those who run have the same tree, with these nodes below the root.
+/// Waits for all sessions to expire, then asserts that the running servers have the same tree, with `nodes` as the root's
+/// children.
 #[track_caller]
 fn assert_all_hold(ensemble: &Ensemble, nodes: &[&str]) {
     ensemble.wait_serving();
     assert_running_hold(ensemble, nodes);
 }
 
-/// The same of servers that are known to serve.
+/// Like `assert_converged`, without first waiting for the servers to serve.
 #[track_caller]
 fn assert_running_hold(ensemble: &Ensemble, nodes: &[&str]) {
     let running: Vec<&Server> = ensemble.servers.iter().filter(|server| server.is_running()).collect();
@@ -99,14 +100,14 @@ fn assert_running_hold(ensemble: &Ensemble, nodes: &[&str]) {
     let first = tree(running[0]);
     for server in running {
         let tree = tree(server);
-        assert_eq!(top_nodes(&tree), nodes, "of {}", server.name);
-        assert_eq!((tree.digest(), tree.ephemerals_count()), (first.digest(), 0), "of {}", server.name);
-        assert_eq!(server.monitored("zk_digest_mismatches_count").as_deref(), Some("0"), "of {}", server.name);
+        assert_eq!(top_nodes(&tree), nodes, "on {}", server.name);
+        assert_eq!((tree.digest(), tree.ephemerals_count()), (first.digest(), 0), "on {}", server.name);
+        assert_eq!(server.monitored("zk_digest_mismatches_count").as_deref(), Some("0"), "on {}", server.name);
     }
 }
 
 fn set_aside(server: &Server) -> Vec<PathBuf> {
-    let all = fs::read_dir(&server.dir).expect("a folder").flatten();
+    let all = fs::read_dir(&server.dir).expect("list data directory").flatten();
     all.filter(|it| it.file_name().to_string_lossy().starts_with("quorate.set-aside")).map(|it| it.path()).collect()
 }
 
@@ -115,7 +116,7 @@ fn has_set_aside(server: &Server, text: &str) -> bool {
     files.flat_map(|file| fs::read(file.path())).any(|bytes| bytes.windows(text.len()).any(|window| window == text.as_bytes()))
 }
 
-/// As ZooKeeper's `RestoreQuorumTest` does it.
+/// Mirrors ZooKeeper's `RestoreQuorumTest`.
 #[test]
 fn the_same_snapshot_is_restored_at_every_server_in_turn() {
     let mut ensemble = start(3, &[]);
@@ -141,7 +142,7 @@ fn a_restore_that_was_answered_outlives_its_server_and_reaches_one_that_was_away
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[0].snapshot();
     create(&ensemble.servers[2], "/replaced", PERSISTENT);
-    // It has the highest number, and all that the others had before the restore.
+    // This server has the highest id and all data from before the restore.
     ensemble.servers[2].kill();
     ensemble.wait_serving();
     ensemble.servers[0].restore(&snapshot);
@@ -154,7 +155,8 @@ fn a_restore_that_was_answered_outlives_its_server_and_reaches_one_that_was_away
     assert_all_hold(&ensemble, &["/kept", "/later"]);
 }
 
-/// The leader has the snapshot, and nobody else. It dies or stands still while the others go on. Tells what it answered.
+/// Restores a snapshot that reaches only the leader, which is then killed or paused while the others continue. Returns the
+/// response to the restore.
 fn restore_without_quorum(dies: bool) -> Reply {
     let mut ensemble = start(3, &["syncLimit=150"]);
     let leader = ensemble.leader();
@@ -164,7 +166,7 @@ fn restore_without_quorum(dies: bool) -> Reply {
     others.iter().for_each(|&other| ensemble.servers[other].pause());
     let port = ensemble.servers[leader].admin;
     let restoring = std::thread::spawn(move || upload(port, &snapshot));
-    wait("the leader to have the snapshot", || ensemble.servers[leader].log().contains("put an operator's snapshot"));
+    wait("the leader to install the snapshot", || ensemble.servers[leader].log().contains("put an operator's snapshot"));
     if dies {
         ensemble.servers[leader].kill();
     } else {
@@ -179,12 +181,12 @@ fn restore_without_quorum(dies: bool) -> Reply {
     }
     ensemble.respawn_all();
     assert_all_hold(&ensemble, &["/before", "/meanwhile"]);
-    restoring.join().expect("no panic")
+    restoring.join().expect("join upload thread")
 }
 
 #[test]
 fn a_restore_that_reached_no_quorum_gives_way_to_what_the_others_wrote() {
-    assert_eq!(restore_without_quorum(true).status, 0, "it answered");
+    assert_eq!(restore_without_quorum(true).status, 0, "a killed leader must not have responded");
 }
 
 #[test]
@@ -218,12 +220,12 @@ fn clients_that_go_on_writing_see_no_zxid_twice_and_lose_nothing_after_the_resto
                 wait("writes", || ensemble.servers[server].monitored("zk_znode_count").is_some_and(|count| count.len() > 1));
                 ensemble.servers[server].restore(&snapshot)
             });
-            wait("writes after it", || tree(&ensemble.servers[0]).node_count() > 30);
+            wait("writes after the restore", || tree(&ensemble.servers[0]).node_count() > 30);
             restored[1]
         });
         let restored = restoring.join();
         is_over.store(true, Ordering::Relaxed);
-        (restored.expect("two restores"), writers.into_iter().map(|it| it.join().expect("no panic")).collect::<Vec<_>>())
+        (restored.expect("join restore thread"), writers.into_iter().map(|it| it.join().expect("join writer thread")).collect::<Vec<_>>())
     });
     assert_all_hold(&ensemble, &["/kept"]);
     assert!(written.iter().all(|written| written.is_sorted_by(|one, next| one.0 < next.0)));
@@ -237,8 +239,8 @@ fn clients_that_go_on_writing_see_no_zxid_twice_and_lose_nothing_after_the_resto
 fn zxids_go_on_beyond_those_of_a_snapshot_from_elsewhere() {
     let mut source = prepare(1, &[]);
     let folder = source.servers[0].dir.join("version-2");
-    fs::create_dir(&folder).expect("a folder");
-    ["acceptedEpoch", "currentEpoch"].into_iter().for_each(|name| fs::write(folder.join(name), "40").expect("a file"));
+    fs::create_dir(&folder).expect("create directory");
+    ["acceptedEpoch", "currentEpoch"].into_iter().for_each(|name| fs::write(folder.join(name), "40").expect("write epoch file"));
     source.respawn_all();
     let theirs = create(&source.servers[0], "/theirs", PERSISTENT);
     assert_eq!(theirs >> 32, 41);
@@ -253,7 +255,7 @@ fn zxids_go_on_beyond_those_of_a_snapshot_from_elsewhere() {
     targets.iter().for_each(|target| assert_all_hold(target, &["/ours", "/theirs"]));
 }
 
-/// ZooKeeper's manual has operators do that. A disk that forgets would not notice.
+/// ZooKeeper's manual recommends this step. Uses the real disk, because the lossy disk would not notice the move.
 #[test]
 fn the_files_of_each_server_may_be_moved_away_before_its_restore() {
     let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &[NO_LIMIT], ..Setup::default() });
@@ -262,7 +264,7 @@ fn the_files_of_each_server_may_be_moved_away_before_its_restore() {
     create(&ensemble.servers[0], "/replaced", PERSISTENT);
     for server in &ensemble.servers {
         let (folder, moved) = (server.dir.join("version-2"), server.dir.join("moved"));
-        fs::rename(&folder, moved).and_then(|()| fs::create_dir(&folder)).expect("the files go");
+        fs::rename(&folder, moved).and_then(|()| fs::create_dir(&folder)).expect("move data files");
         server.restore(&snapshot);
     }
     ensemble.kill_all();
@@ -275,7 +277,7 @@ fn the_folder_of_the_files_may_be_moved_away_with_them() {
     let mut alone = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[NO_LIMIT], ..Setup::default() });
     let snapshot = alone.servers[0].snapshot();
     create(&alone.servers[0], "/replaced", PERSISTENT);
-    fs::rename(alone.servers[0].dir.join("version-2"), alone.servers[0].dir.join("moved")).expect("the folder goes");
+    fs::rename(alone.servers[0].dir.join("version-2"), alone.servers[0].dir.join("moved")).expect("move data directory");
     alone.servers[0].restore(&snapshot);
     alone.kill_all();
     alone.respawn_all();
@@ -288,7 +290,7 @@ fn a_list_that_reconfig_has_changed_stays_and_snapshots_go_on() {
     let zk = |server: &Server, arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
         command.args(["zk", "--timeout=20", "--digest=super:super", "--servers", &server.address()]);
-        let output = command.args(arguments).output().expect("the binary runs");
+        let output = command.args(arguments).output().expect("run quorate");
         assert!(output.status.success(), "{}", said(&output));
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
@@ -298,11 +300,11 @@ fn a_list_that_reconfig_has_changed_stays_and_snapshots_go_on() {
     zk(&ensemble.servers[1], &["reconfig", "--remove", &(gone + 1).to_string()]);
     ensemble.servers.remove(gone).kill();
     let list = zk(&ensemble.servers[0], &["config"]);
-    // A server once took the first snapshot after a change for another one, and waited for its end ever after.
+    // Regression test: a server mistook the first snapshot after a reconfig for another one, and waited forever for it to finish.
     assert_eq!([(); 2].map(|()| top_nodes(&tree(&ensemble.servers[0]))), [["/kept"]; 2]);
 
     ensemble.servers[0].restore(&snapshot);
-    // Two are a quorum of the new list only.
+    // Two servers are a quorum only in the new configuration.
     ensemble.servers[2].kill();
     assert_all_hold(&ensemble, &["/kept"]);
     assert!(ensemble.servers[..2].iter().all(|server| zk(server, &["config"]) == list));
@@ -320,7 +322,7 @@ fn an_observer_and_a_server_that_nobody_has_heard_are_named() {
     create(&ensemble.servers[2], "/replaced", PERSISTENT);
     upload(ensemble.servers[2].admin, &snapshot).assert_refused(503, "restore at one that has");
 
-    // A refusal does not use up what the limit of the rate allows.
+    // Rejected requests do not count toward the rate limit.
     let leader = &ensemble.servers[ensemble.leader()];
     leader.restore(&snapshot);
     upload(leader.admin, &snapshot).assert_refused(429, "admin.rateLimiterIntervalInMS");
@@ -329,7 +331,8 @@ fn an_observer_and_a_server_that_nobody_has_heard_are_named() {
 
 #[test]
 fn observers_behind_followers_get_the_restored_tree_and_are_not_waited_for() {
-    // Longer than anybody waits for an answer: the leader never sees these observers come.
+    // `syncLimit` exceeds the request timeout, so the test fails if the leader waits for these observers, which never connect to
+    // it.
     let setup = Setup { observers: 2, settings: &[NO_LIMIT, "syncLimit=1000"], environment: &LOSSY };
     let mut ensemble = Ensemble::prepare_masters(&[Kind::Quorate; 5], &setup, free_ports(1)[0]);
     let wait_for_master = |server: &Server| {
@@ -356,23 +359,23 @@ fn observers_behind_followers_get_the_restored_tree_and_are_not_waited_for() {
     assert_running_hold(&ensemble, &["/kept", "/later"]);
 }
 
-/// Java writes the sessions first, and then also the nodes that younger sessions have made meanwhile.
+/// Java serializes sessions before nodes, so a snapshot can contain nodes of newer sessions.
 #[test]
 fn an_ephemeral_node_whose_session_the_snapshot_lacks_does_not_stay() {
     let ensemble = start(3, &[]);
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     create(&ensemble.servers[0], "/lock", EPHEMERAL);
     let whole = ensemble.servers[0].snapshot();
-    let sessions = u32::from_be_bytes(whole[16..20].try_into().expect("four bytes")) as usize;
+    let sessions = u32::from_be_bytes(whole[16..20].try_into().expect("slice has 4 bytes")) as usize;
     let mut snapshot = [&whole[..16], &[0; 4], &whole[20 + 12 * sessions..whole.len() - 67]].concat();
-    // The seal: Adler-32, and a slash.
+    // The seal is an Adler-32 checksum followed by "/".
     let add = |(low, high): (u64, u64), &byte: &u8| ((low + u64::from(byte)) % 65_521, (high + low + u64::from(byte)) % 65_521);
     let (low, high) = snapshot.iter().fold((1, 0), add);
     snapshot.extend([&(high << 16 | low).to_be_bytes()[..], b"\0\0\0\x01/"].concat());
 
     ensemble.servers[0].restore(&snapshot);
     let has_none = |server: &Server| server.monitored("zk_ephemerals_count").as_deref() == Some("0");
-    wait("the node to go", || ensemble.servers.iter().all(has_none));
+    wait("the ephemeral node to be deleted", || ensemble.servers.iter().all(has_none));
     assert_all_hold(&ensemble, &["/kept"]);
 }
 
@@ -381,8 +384,8 @@ fn an_upload_that_is_cut_damaged_or_too_long_changes_nothing() {
     let alone = start(1, &["quorate.admin.restore.maxBytes=4096", "minSessionTimeout=60000"]);
     let server = &alone.servers[0];
     let snapshot = server.snapshot();
-    let mut client = Client::connect(server.client).expect("a session");
-    let before = client.create("/kept", PERSISTENT).expect("a node");
+    let mut client = Client::connect(server.client).expect("establish session");
+    let before = client.create("/kept", PERSISTENT).expect("create node");
     for at in (0..snapshot.len()).step_by(13) {
         let mut damaged = snapshot.clone();
         damaged[at] ^= 0x40;
@@ -392,13 +395,13 @@ fn an_upload_that_is_cut_damaged_or_too_long_changes_nothing() {
         upload(server.admin, &snapshot[..length]).assert_refused(500, "the snapshot is damaged at byte");
     }
     upload(server.admin, &[0; 5_000]).assert_refused(413, "quorate.admin.restore.maxBytes");
-    // All of a file has come, and not all that was announced.
+    // The snapshot is complete, but shorter than the declared Content-Length.
     let errors = server.monitored("zk_restore_error_count");
     request(server.admin, "POST /commands/restore", SUPER, snapshot.len() + 1, &snapshot);
     wait("the upload to fail", || server.monitored("zk_restore_error_count") != errors);
 
     assert_eq!(client.create("/later", PERSISTENT), Some(before + 1));
     assert_eq!(top_nodes(&tree(server)), ["/kept", "/later"]);
-    let names = fs::read_dir(server.dir.join("version-2")).expect("a folder").flatten().map(|file| file.file_name());
+    let names = fs::read_dir(server.dir.join("version-2")).expect("list data directory").flatten().map(|file| file.file_name());
     assert!(set_aside(server).is_empty() && !names.into_iter().any(|name| name.to_string_lossy().ends_with(".tmp")));
 }

@@ -1,4 +1,4 @@
-//! `quorate zk` at a secureClientPort.
+//! `quorate zk` against a `secureClientPort`.
 
 use crate::support::certificates::secure_client_port;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
@@ -14,7 +14,7 @@ fn the_client_speaks_tls_and_copies_between_a_side_with_it_and_one_without() {
     let (plain, secure) = (old.hosts(), format!("127.0.0.1:{port}"));
     let zk = |words: String, succeeds: bool, told: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        let output = command.arg("zk").args(words.split(' ')).current_dir(pki.path("")).output().expect("the binary runs");
+        let output = command.arg("zk").args(words.split(' ')).current_dir(pki.path("")).output().expect("run quorate");
         let all = String::from_utf8_lossy(&output.stdout).into_owned() + &said(&output);
         assert!(output.status.success() == succeeds && all.contains(told), "{words:.200}: {all:.500}");
     };
@@ -22,7 +22,7 @@ fn the_client_speaks_tls_and_copies_between_a_side_with_it_and_one_without() {
     zk(format!("whoami --servers {secure} {tls}"), true, "CN=alice");
     zk(format!("status --servers {secure} {tls}"), true, "standalone");
 
-    // More than one record of TLS.
+    // Spans multiple TLS records.
     let data = "x".repeat(100_000);
     zk(format!("create /big {data} --servers {plain}"), true, "");
     zk(format!("copy {plain}/big {secure}/big --plain from {tls}"), true, "");

@@ -1,4 +1,4 @@
-//! Sessions that are shorter than the servers' clocks tick.
+//! Session timeouts shorter than `tickTime`.
 
 use crate::support::{free_ports, signal};
 use rustix::process::Signal;
@@ -10,25 +10,25 @@ use std::time::{Duration, Instant};
 
 const TIMEOUT_MS: u32 = 800;
 
-/// A client with a session of [`TIMEOUT_MS`].
+/// A client whose session timeout is [`TIMEOUT_MS`].
 struct Client {
     stream: TcpStream,
 }
 
 impl Client {
     fn connect(port: u16) -> Client {
-        let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("a server that listens");
-        stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket");
-        // Protocol, last zxid seen, time-out, session, password, whether reading only will do.
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connect to server");
+        stream.set_read_timeout(Some(Duration::from_secs(10))).expect("set read timeout");
+        // Protocol version, last zxid seen, timeout, session id, password, read-only flag.
         let hello = [&[0; 12][..], &TIMEOUT_MS.to_be_bytes(), &[0; 8], &[0, 0, 0, 16], &[0; 17]].concat();
-        stream.write_all(&[&45_u32.to_be_bytes()[..], &hello].concat()).expect("it listens");
+        stream.write_all(&[&45_u32.to_be_bytes()[..], &hello].concat()).expect("send connect request");
         let mut welcome = [0; 4 + 37];
-        stream.read_exact(&mut welcome).expect("a session");
+        stream.read_exact(&mut welcome).expect("read connect response");
         assert_eq!(welcome[8..12], TIMEOUT_MS.to_be_bytes());
         Client { stream }
     }
 
-    /// Whether its session lives: an expired one's connection is closed.
+    /// Returns whether the session is alive. The server closes the connection of an expired session.
     fn ping(&mut self) -> bool {
         let ping = [&8_u32.to_be_bytes()[..], &(-2_i32).to_be_bytes(), &11_u32.to_be_bytes()].concat();
         self.stream.write_all(&ping).and_then(|()| self.stream.read_exact(&mut [0; 20])).is_ok()
@@ -37,7 +37,7 @@ impl Client {
 
 #[test]
 fn a_session_lives_as_long_as_its_client_is_heard_from_however_short_it_is() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let port = free_ports(1)[0];
     let file = folder.path().join("zoo.cfg");
     let text = format!(
@@ -45,20 +45,20 @@ fn a_session_lives_as_long_as_its_client_is_heard_from_however_short_it_is() {
          minSessionTimeout={TIMEOUT_MS}\npreAllocSize=64\n",
         folder.path().join("data").display()
     );
-    std::fs::write(&file, text).expect("a file");
+    std::fs::write(&file, text).expect("write zoo.cfg");
     let mut server = Command::new(env!("CARGO_BIN_EXE_quorate"))
         .arg("zookeeper")
         .arg(file)
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("the binary runs");
-    let mut log = BufReader::new(server.stderr.take().expect("its log")).lines().map_while(Result::ok);
+        .expect("spawn server");
+    let mut log = BufReader::new(server.stderr.take().expect("stderr is piped")).lines().map_while(Result::ok);
     assert!(log.any(|line| line.contains("ready to serve client requests")));
 
     let mut clients = [Client::connect(port), Client::connect(port)];
     let (start, mut last, mut longest) = (Instant::now(), Instant::now(), Duration::ZERO);
-    // Over three of its ticks, at which sessions expire.
+    // Sessions expire on ticks, so run for three of them.
     let mut alive = true;
     while alive && start.elapsed() < Duration::from_secs(6) {
         alive = clients.iter_mut().all(Client::ping);
@@ -67,7 +67,7 @@ fn a_session_lives_as_long_as_its_client_is_heard_from_however_short_it_is() {
         sleep(Duration::from_millis(50));
     }
     signal(server.id(), Signal::TERM);
-    server.wait().expect("an exit status");
-    // On a machine that stood still for so long, the client was silent.
+    server.wait().expect("wait for server");
+    // Expiry is legitimate if the machine stalled for longer than the timeout.
     assert!(alive || longest > Duration::from_millis(TIMEOUT_MS.into()), "expired after {:?}", start.elapsed());
 }

@@ -1,4 +1,4 @@
-//! ZooKeeper servers whose clients have threads of their own. A node that was read once is read there the next time.
+//! ZooKeeper servers with dedicated client threads. After a node's first read, later reads are served on those threads.
 
 use crate::support::certificates::secure_client_port;
 use crate::support::zookeeper::client::{Client, PATIENCE, PERSISTENT, acl, create, get, set, version};
@@ -18,19 +18,19 @@ fn start(servers: usize, settings: &[&str]) -> Ensemble {
     Ensemble::start_with(&vec![Kind::Quorate; servers], &Setup { settings: &settings, ..Setup::default() })
 }
 
-/// Sends reads and writes of one node without waiting, together and one by one.
+/// Pipelines reads and writes of one node in batches of varying size, and checks their order.
 fn assert_order(client: &mut Client, path: &str) {
     client.write(create(path, 10, PERSISTENT));
     for round in 0..30 {
         assert_eq!(client.version(path), Some(round));
         let calls = [get(3, path), RequestWithHeader::write(4, set(path)), get(5, path), get(6, path)];
         calls.chunks(1 + round as usize % 4).for_each(|calls| client.send(calls));
-        let versions = calls.map(|call| version(client.answer(&call).expect("an answer")));
+        let versions = calls.map(|call| version(client.answer(&call).expect("receive reply")));
         assert_eq!(versions, [round, round + 1, round + 1, round + 1]);
     }
 }
 
-/// Asks for more than sockets hold, and reads only after `meanwhile`.
+/// Requests more data than the socket buffers hold, and reads it only after running `while_blocked`.
 fn assert_late_reader_gets_all(client: &mut Client, meanwhile: impl FnOnce()) {
     client.write(create("/large", 30_000, PERSISTENT));
     client.version("/large");
@@ -50,13 +50,14 @@ fn answers_keep_their_order_and_show_the_sessions_own_writes_on_every_server() {
             scope.spawn(move || assert_order(&mut Client::new(server), &format!("/of{number}")));
         }
     });
-    let threads = fs::read_dir(format!("/proc/{}/task", ensemble.servers[0].pid())).expect("a process").flatten();
+    let threads = fs::read_dir(format!("/proc/{}/task", ensemble.servers[0].pid())).expect("list threads").flatten();
     let names: Vec<String> = threads.flat_map(|thread| fs::read_to_string(thread.path().join("comm"))).collect();
     assert!(names.iter().any(|name| name.starts_with("zk-clients-")), "{names:?}");
     assert!(names.iter().any(|name| name.trim() == "zk-protocol"), "{names:?}");
 }
 
-/// A follower's writes go through the leader's tree, and its syncs do not. A Java follower needs their answers in the order of its requests.
+/// A follower's writes pass through the leader's tree, but its syncs do not. A Java follower requires the replies in request
+/// order.
 #[test]
 fn a_sync_keeps_its_place_among_the_writes_of_a_follower() {
     if !peers() {
@@ -64,7 +65,7 @@ fn a_sync_keeps_its_place_among_the_writes_of_a_follower() {
     }
     let kinds = [Kind::Java393, Kind::Quorate, Kind::Quorate];
     let ensemble = Ensemble::start_with(&kinds, &Setup { settings: &["threads=3"], ..Setup::default() });
-    assert_ne!(ensemble.leader(), 0, "the servers are as fresh as each other, so a larger id leads");
+    assert_ne!(ensemble.leader(), 0, "with equal zxids, a higher id must lead");
     let sync = |xid| RequestWithHeader::read(xid, QueryOp::Sync { path: Some("/".to_owned()) }, false);
     for (number, server) in ensemble.servers.iter().enumerate() {
         let (mut client, path) = (Client::new(server), format!("/of{number}"));
@@ -73,7 +74,7 @@ fn a_sync_keeps_its_place_among_the_writes_of_a_follower() {
             (1..=200).map(|xid| if xid % 2 == 0 { sync(xid) } else { RequestWithHeader::write(xid, set(&path)) }).collect();
         client.send(&calls);
         for call in &calls {
-            client.answer(call).expect("an answer").expect("no error");
+            client.answer(call).expect("receive reply").expect("request succeeds");
         }
         assert_eq!(client.version(&path), Some(100));
     }
@@ -108,11 +109,11 @@ fn a_watch_tells_of_a_change_before_any_read_shows_it() {
             let mut is_told = false;
             while !is_told {
                 watcher.send(std::slice::from_ref(&read));
-                let reply = match watcher.hear(&read).expect("an answer") {
+                let reply = match watcher.hear(&read).expect("receive frame") {
                     FrameFromServer::Reply { reply, .. } => reply,
                     FrameFromServer::Event { .. } => {
                         is_told = true;
-                        watcher.answer(&read).expect("an answer")
+                        watcher.answer(&read).expect("receive reply")
                     }
                 };
                 assert_eq!(version(reply), round + i32::from(is_told));
@@ -142,16 +143,16 @@ fn reads_alone_keep_a_session_alive_and_silence_ends_it() {
                     longest = longest.max(std::mem::replace(&mut last, Instant::now()).elapsed());
                 }
                 let longest = longest.max(last.elapsed());
-                assert_eq!(client.frame(), None, "a silent client is let go");
+                assert_eq!(client.frame(), None, "an idle client must be disconnected");
                 (lives, longest)
             })
         });
-        clients.map(|client| client.join().expect("it does not panic"))
+        clients.map(|client| client.join().expect("join client thread"))
     });
-    // If a client or the leader stood still for so long, a session was silent.
+    // Expiry is legitimate if a client or the leader stalled.
     assert!(ends.iter().all(|(lives, _)| *lives) || ends.iter().any(|(_, longest)| *longest > TIMEOUT / 4), "{ends:?}");
     for at in [leader, (leader + 1) % 3] {
-        wait("the node to go", || observer.ask(get(2, &format!("/of{at}"))) == Some(Err(ErrorCode::NoNode.number())));
+        wait("the ephemeral node to be deleted", || observer.ask(get(2, &format!("/of{at}"))) == Some(Err(ErrorCode::NoNode.number())));
     }
 }
 
@@ -176,8 +177,8 @@ fn sessions_that_spoke_in_time_outlive_a_pause_of_their_server() {
         connected.wait();
         std::thread::sleep(2 * TIMEOUT);
         signal(server.pid(), Signal::CONT);
-        let alive = clients.into_iter().map(|client| client.join().expect("it does not panic")).filter(|lives| *lives).count();
-        assert!(alive == 20 || !was_in_time, "{alive} sessions are left");
+        let alive = clients.into_iter().map(|client| client.join().expect("join client thread")).filter(|lives| *lives).count();
+        assert!(alive == 20 || !was_in_time, "only {alive} sessions survived");
     });
 }
 
@@ -206,7 +207,7 @@ fn reads_on_other_threads_are_counted() {
     let mut client = Client::new(server);
     client.write(create("/a", 10, PERSISTENT));
     (0..50).for_each(|xid| drop(client.ask(get(xid, "/a"))));
-    let told = server.say("cons").expect("an answer");
+    let told = server.say("cons").expect("server replies to cons");
     assert!(told.contains("recved=52,sent=52") && told.contains("lop=GETD") && told.contains("lcxid=0x31"), "{told}");
     assert_eq!(server.monitored("zk_cnt_readlatency").as_deref(), Some("50"));
 }
@@ -216,7 +217,7 @@ fn who_reads_late_gets_everything_in_order_and_keeps_nobody_waiting() {
     let ensemble = start(1, &[]);
     let server = &ensemble.servers[0];
     let mut clients = [(); 4].map(|()| Client::new(server));
-    let (late, others) = clients.split_first_mut().expect("four");
+    let (late, others) = clients.split_first_mut().expect("array is not empty");
     assert_late_reader_gets_all(late, || others.iter_mut().for_each(|other| assert_eq!(other.version("/large"), Some(0))));
 }
 
@@ -227,7 +228,7 @@ fn clients_with_tls_are_served_alike_and_known_by_their_certificates() {
     let ensemble = start(1, &[&settings]);
     let own = Some(CertificateAndKeyPaths { certificate: pki.path("client.crt"), key: pki.path("client.key") });
     let settings = tls::Settings { own, authorities: Some(pki.path("ca.crt")), ..tls::Settings::default() };
-    let connector = Connector::new(settings, None).expect("certificates");
+    let connector = Connector::new(settings, None).expect("load TLS files");
     let (mut secure, mut plain) = (Client::connect(port, Some(&connector), PATIENCE), Client::new(&ensemble.servers[0]));
 
     assert_order(&mut secure, "/a");

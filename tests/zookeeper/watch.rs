@@ -1,4 +1,4 @@
-//! `quorate zk watch`, while servers come and go.
+//! `quorate zk watch` across a server failure.
 
 use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind};
@@ -13,7 +13,7 @@ fn zk(hosts: &str, words: &[&str]) {
         .args(["--servers", hosts])
         .stdout(Stdio::null())
         .status();
-    assert!(status.expect("the binary runs").success(), "{words:?}");
+    assert!(status.expect("run quorate").success(), "{words:?}");
 }
 
 #[test]
@@ -25,22 +25,22 @@ fn a_watch_goes_on_at_another_server_and_tells_what_it_missed() {
     }
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
     command.args(["zk", "watch", "/w", "--recursive", "--servers", &ensemble.hosts()]);
-    let mut watch = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");
+    let mut watch = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk watch");
     let mut errors = BufReader::new(watch.stderr.take().expect("piped"));
     let mut line = String::new();
-    errors.read_line(&mut line).expect("a line");
+    errors.read_line(&mut line).expect("read stderr");
     assert!(line.contains("watching /w"), "{line}");
     let told = Arc::new(Mutex::new(String::new()));
     let lines = BufReader::new(watch.stdout.take().expect("piped")).lines().map_while(Result::ok);
     let reader = std::thread::spawn({
         let told = told.clone();
-        move || lines.for_each(|line| *told.lock().expect("nobody panics") += &(line + "\n"))
+        move || lines.for_each(|line| *told.lock().expect("lock is not poisoned") += &(line + "\n"))
     });
-    let has_told = |line: &str| told.lock().expect("nobody panics").contains(line);
+    let has_told = |line: &str| told.lock().expect("lock is not poisoned").contains(line);
 
     zk(&others, &["create", "/w/before", "1"]);
     wait("the first event", || has_told("created   /w/before\n"));
-    // It stands still, so that it cannot find another server before all is written.
+    // Pause the client so that it cannot reconnect until all writes are done.
     crate::support::signal(watch.id(), rustix::process::Signal::STOP);
     ensemble.servers[0].kill();
     zk(&others, &["set", "/w/changes", "2"]);
@@ -51,9 +51,9 @@ fn a_watch_goes_on_at_another_server_and_tells_what_it_missed() {
         wait(line, || has_told(line));
     }
     zk(&others, &["create", "/w/after", "1"]);
-    wait("an event at the next server", || has_told("created   /w/after\n"));
-    watch.kill().and_then(|()| watch.wait()).expect("it ends");
-    reader.join().expect("it has read all");
-    let told = told.lock().expect("nobody panics");
+    wait("an event from the new server", || has_told("created   /w/after\n"));
+    watch.kill().and_then(|()| watch.wait()).expect("kill zk watch");
+    reader.join().expect("join reader thread");
+    let told = told.lock().expect("lock is not poisoned");
     assert_eq!(told.lines().count(), 5, "{told}");
 }

@@ -41,7 +41,7 @@ fn quorate_admits_no_chain_that_an_original_rejects() {
             wrong.push(format!("{}: expected {}, got {results}", case[1], case[0]));
         }
     }
-    assert!(wrong.is_empty(), "! means that only Quorate admits it\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "! means that only Quorate accepts the chain\n{}", wrong.join("\n"));
 }
 
 fn symbol(original_admits: bool, quorate_admits: bool) -> &'static str {
@@ -80,7 +80,7 @@ fn ask_zookeeper(kind: zookeeper::Kind, pki: &Pki, chains: &[Chain]) -> Vec<[boo
         settings.push(format!("{prefix}.trustStore.location={}", pki.path("trusted.pem").display()));
     }
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-    // The test plays server 3.
+    // The test acts as server 3.
     let kinds = [kind, zookeeper::Kind::Quorate, zookeeper::Kind::Quorate];
     let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: &settings, observers: 1, ..Setup::default() });
     let client_port = free_ports(1)[0];
@@ -106,11 +106,11 @@ fn ask_zookeeper(kind: zookeeper::Kind, pki: &Pki, chains: &[Chain]) -> Vec<[boo
 
 /// The first chain is valid, so it shows when the server is ready.
 fn ask_all(chains: &[Chain], ask: impl Fn(&Chain) -> [bool; 2]) -> Vec<[bool; 2]> {
-    wait("both ports to admit a valid chain", || ask(&chains[0]) == [true; 2]);
+    wait("both ports to accept a valid chain", || ask(&chains[0]) == [true; 2]);
     chains.iter().map(ask).collect()
 }
 
-/// Sends `greeting`, and repeats `request` until the server answers or closes the connection.
+/// Sends `greeting`, then repeats `request` until the server responds or closes the connection.
 fn is_answered(port: u16, chain: &Chain, greeting: &[u8], request: &[u8]) -> bool {
     let mut context = SslContext::builder(SslMethod::tls_client()).unwrap();
     context.set_security_level(0);
@@ -134,5 +134,5 @@ fn is_answered(port: u16, chain: &Chain, greeting: &[u8], request: &[u8]) -> boo
             result => return result.is_ok_and(|length| length > 0),
         }
     }
-    panic!("port {port} neither answers nor closes the connection");
+    panic!("port {port} neither responded nor closed the connection");
 }

@@ -11,16 +11,15 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-/// Commands of both manuals that are not typed here, and why.
-const LEFT_OUT: [(&str, &str); 1] = [("cargo build --release", "would build what is tested")];
+/// Prefixes of the commands to skip in both manuals, with reasons.
+const LEFT_OUT: [(&str, &str); 1] = [("cargo build --release", "would rebuild the binary under test")];
 
-/// Keys and values, in order of keys.
+/// Key-value pairs, sorted by key.
 type Store = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// The bytes that a put may have beside its key and its value, as etcd counts them.
+/// Allowance for the encoding overhead of a put, which etcd counts toward the request size limit.
 const ENVELOPE: usize = 40;
 
-/// Keys and values of every shape that a client may send.
 fn odd_data() -> Store {
     let large = |byte: u8| (0..1_572_864 - ENVELOPE).map(|at| if at % 997 == 0 { 0 } else { byte }).collect::<Vec<u8>>();
     let mut data: Store = vec![
@@ -44,12 +43,12 @@ fn odd_data() -> Store {
 }
 
 fn block_on<T>(work: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(work)
+    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime").block_on(work)
 }
 
 async fn kv(url: &str) -> KvClient<tonic::transport::Channel> {
     let channel =
-        tonic::transport::Endpoint::from_shared(url.to_owned()).expect("a URL").connect().await.expect("a member that listens");
+        tonic::transport::Endpoint::from_shared(url.to_owned()).expect("valid URL").connect().await.expect("connect to member");
     KvClient::new(channel).max_decoding_message_size(usize::MAX)
 }
 
@@ -58,27 +57,27 @@ fn fill(url: &str, data: &Store) {
         let mut kv = kv(url).await;
         for (key, value) in data {
             let request = PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() };
-            kv.put(request).await.unwrap_or_else(|status| panic!("{status} to {}", String::from_utf8_lossy(key)));
+            kv.put(request).await.unwrap_or_else(|status| panic!("{status} for key {}", String::from_utf8_lossy(key)));
         }
     });
 }
 
-/// What a member holds, and the revision.
+/// Returns a member's key-value pairs and revision.
 fn store(url: &str) -> (Store, i64) {
     block_on(async {
         let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
-        let answer = kv(url).await.range(all).await.expect("a range").into_inner();
+        let answer = kv(url).await.range(all).await.expect("range succeeds").into_inner();
         (
             answer.kvs.into_iter().map(|kv| (kv.key.to_vec(), kv.value.to_vec())).collect(),
-            answer.header.expect("a header").revision,
+            answer.header.expect("response has a header").revision,
         )
     })
 }
 
-/// Whether a member answers linearizable reads: a learner does not.
+/// Returns whether a member serves linearizable reads, which a learner does not.
 fn serves(url: &str) -> bool {
     block_on(async {
-        let Ok(channel) = tonic::transport::Endpoint::from_shared(url.to_owned()).expect("a URL").connect().await else {
+        let Ok(channel) = tonic::transport::Endpoint::from_shared(url.to_owned()).expect("valid URL").connect().await else {
             return false;
         };
         let one = RangeRequest { key: b"x"[..].into(), ..RangeRequest::default() };
@@ -91,14 +90,14 @@ fn assert_same(url: &str, expected: &Store, after: &str) {
     let names = |data: &Store| {
         data.iter().map(|(key, value)| (String::from_utf8_lossy(key).into_owned(), value.len())).collect::<Vec<_>>()
     };
-    assert!(found == *expected, "after {after}: {:?}\ninstead of {:?}", names(&found), names(expected));
+    assert!(found == *expected, "after {after}: got {:?}\nexpected {:?}", names(&found), names(expected));
 }
 
 fn hash(member: &str) -> u32 {
     block_on(async {
         let channel =
-            tonic::transport::Endpoint::from_shared(member.to_owned()).expect("a URL").connect().await.expect("a member");
-        MaintenanceClient::new(channel).hash_kv(HashKvRequest { revision: 0 }).await.expect("a checksum").into_inner().hash
+            tonic::transport::Endpoint::from_shared(member.to_owned()).expect("valid URL").connect().await.expect("connect to member");
+        MaintenanceClient::new(channel).hash_kv(HashKvRequest { revision: 0 }).await.expect("HashKV succeeds").into_inner().hash
     })
 }
 
@@ -108,12 +107,12 @@ fn wait_healthy(url: &str) {
     });
 }
 
-/// A reader of docs/etcd.
+/// Runs the commands in docs/etcd.
 struct Operator {
     page: String,
     shell: Shell,
     data: Store,
-    /// Clients' URLs of the three members of the page.
+    /// Client URLs of the guide's three members.
     members: [String; 3],
 }
 
@@ -124,12 +123,12 @@ impl Operator {
         shell.program("etcdctl", etcdctl);
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
         shell.replace("target/release/quorate", env!("CARGO_BIN_EXE_quorate"));
-        std::fs::create_dir(shell.path("installed")).expect("a folder");
+        std::fs::create_dir(shell.path("installed")).expect("create directory");
         let members = ["2379", "2479", "2579"].map(|port| shell.here(&format!("http://127.0.0.1:{port}")));
         Operator { page, shell, data: odd_data(), members }
     }
 
-    /// The three members of the page, each by the line for the first.
+    /// Starts all three members, deriving their commands from `line`, the command for m1.
     fn start_members(&mut self, line: &str) {
         for (name, ports) in [("m1", None), ("m2", Some(("2479", "2480"))), ("m3", Some(("2579", "2580")))] {
             let shown = file(&self.page, "m1.yml");
@@ -141,7 +140,7 @@ impl Operator {
                 _ => text.to_owned(),
             });
             let own = self.shell.here(&own.collect::<Vec<_>>().join("\n"));
-            std::fs::write(self.shell.path(&format!("{name}.yml")), own).expect("a file");
+            std::fs::write(self.shell.path(&format!("{name}.yml")), own).expect("write config file");
             self.shell.go(name, &line.replace("m1", name));
         }
         self.members.iter().for_each(|member| wait_healthy(member));
@@ -151,11 +150,11 @@ impl Operator {
         ["m1", "m2", "m3"].into_iter().for_each(|name| self.shell.end(name));
     }
 
-    /// Runs a mirror until the other cluster holds what this one does.
+    /// Runs a mirror until `target` matches `source`.
     fn mirror(&mut self, line: &str, source: &str, target: &str) {
         self.shell.go("mirror", line);
         let expected = store(source).0;
-        wait("the mirror to have everything", || store(target).0.len() == expected.len());
+        wait("the mirror to catch up", || store(target).0.len() == expected.len());
         assert_same(target, &expected, line);
         self.shell.end("mirror");
     }
@@ -207,27 +206,27 @@ impl Operator {
                 }
                 line if line.starts_with("quorate member add m4") => {
                     let said = self.shell.run(line);
-                    let (_, command) = said.split_once("\n\n").expect("how to start it");
-                    // Its ports are not the page's any more.
-                    std::fs::write(self.shell.path("m4.sh"), format!("exec {}", command.trim())).expect("a file");
+                    let (_, command) = said.split_once("\n\n").expect("output includes a start command");
+                    // The printed ports are already remapped, so run the command from a script.
+                    std::fs::write(self.shell.path("m4.sh"), format!("exec {}", command.trim())).expect("write script");
                     self.shell.go("m4", "bash m4.sh");
                     let client = self.shell.here("http://127.0.0.1:2679");
-                    wait("the new member to vote", || serves(&client));
+                    wait("the new member to become a voter", || serves(&client));
                 }
                 "quorate member remove m3" => {
                     self.shell.end("m3");
-                    std::fs::remove_dir_all(self.shell.path("m3")).expect("a folder that is lost");
+                    std::fs::remove_dir_all(self.shell.path("m3")).expect("remove data directory");
                     self.shell.run(line);
                 }
                 line if line.starts_with("quorate member update m3") => {
                     self.shell.run(line);
-                    // It stays where it is.
+                    // Revert the peer URL, because the member does not actually move.
                     self.shell.run(&line.replace("2680", "2580"));
                 }
                 line if line.starts_with("quorate etcd --name m3 --data-dir m3") => {
                     self.shell.go("m3", line);
-                    wait("the new member to vote", || serves(&self.members[2]));
-                    wait("the new member to have everything", || store(&self.members[0]).0 == store(&self.members[2]).0);
+                    wait("the new member to become a voter", || serves(&self.members[2]));
+                    wait("the new member to catch up", || store(&self.members[0]).0 == store(&self.members[2]).0);
                 }
                 line if line.starts_with("quorate etcd --name m") => {
                     restored += 1;
@@ -243,7 +242,7 @@ impl Operator {
         assert!(lines.len() > 25 && restored == 3 && before_recovery.is_some(), "{lines:#?}");
     }
 
-    /// The new cluster holds what the old one does, and lives by itself.
+    /// Checks that the restored cluster has the source cluster's data and is independent of it.
     fn check_restored(&mut self) {
         let new = ["3379", "3479", "3579"].map(|port| self.shell.here(&format!("http://127.0.0.1:{port}")));
         new.iter().for_each(|member| wait_healthy(member));
@@ -256,10 +255,10 @@ impl Operator {
         assert_same(&self.members[0], &expected, "a write to the new cluster");
     }
 
-    /// Into an empty cluster.
+    /// Restores the JSON backup into an empty cluster.
     fn put_back(&mut self, line: &str) {
         let script = file(&self.page, "restore.py");
-        std::fs::write(self.shell.path("restore.py"), script).expect("a file");
+        std::fs::write(self.shell.path("restore.py"), script).expect("write script");
         let empty = Cluster::start(&[Kind::Quorate]);
         let url = &empty.members[0].client;
         self.shell.replace("<the empty cluster>", url);
@@ -279,8 +278,8 @@ fn an_empty_store_is_backed_up_and_restored_like_any_other() {
     let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
     let mut operator = Operator::new(&etcdctl);
     let lines = commands(&operator.page);
-    let backup = lines.iter().find(|line| line.ends_with("> backup.json")).expect("the page says how");
-    let restore = lines.iter().find(|line| line.starts_with("python3 restore.py")).expect("the page says how");
+    let backup = lines.iter().find(|line| line.ends_with("> backup.json")).expect("guide has a backup command");
+    let restore = lines.iter().find(|line| line.starts_with("python3 restore.py")).expect("guide has a restore command");
     let empty = Cluster::start(&[Kind::Quorate]);
     operator.members[0].clone_from(&empty.members[0].client);
     operator.shell.replace("<the first cluster>", &empty.members[0].client);
@@ -316,7 +315,7 @@ fn the_readmes_lines_for_the_original_clients_can_be_typed() {
     lines.iter().for_each(|line| drop(shell.run(line)));
 }
 
-/// Makes zkCli.sh known, which starts Java's client.
+/// Installs a `zkCli.sh` that runs the Java client.
 fn know_zk_cli(shell: &Shell) {
     let command = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
     let words: Vec<String> = std::iter::once(command.get_program())
@@ -324,11 +323,11 @@ fn know_zk_cli(shell: &Shell) {
         .map(|word| format!("'{}'", word.to_string_lossy()))
         .collect();
     let script = shell.path("bin/zkCli.sh");
-    std::fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" "))).expect("a script");
-    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).expect("its mode");
+    std::fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" "))).expect("write script");
+    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).expect("set permissions");
 }
 
-/// A reader of docs/zookeeper.
+/// Runs the commands in docs/zookeeper.
 struct Keeper {
     page: String,
     shell: Shell,
@@ -342,23 +341,23 @@ impl Keeper {
         shell.program("zkServer.sh", Path::new(env!("CARGO_BIN_EXE_quorate")));
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
         shell.replace("target/release/quorate", env!("CARGO_BIN_EXE_quorate"));
-        std::fs::create_dir(shell.path("installed")).expect("a folder");
+        std::fs::create_dir(shell.path("installed")).expect("create directory");
         Keeper { page, shell }
     }
 
     /// Writes the guide's `z1.cfg` with this server's `dataDir` and first three ports.
     fn write_file(&self, server: u16) {
         let moved =
-            self.shell.here("127.0.0.1:2181").rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).expect("a port")
+            self.shell.here("127.0.0.1:2181").rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).expect("numeric port")
                 - 2181;
-        let port = regex::Regex::new(r"(Port=|:)(\d{4})").expect("a good pattern");
+        let port = regex::Regex::new(r"(Port=|:)(\d{4})").expect("valid regex");
         let shown = file(&self.page, "z1.cfg");
         let text = port.replace_all(&shown, |found: &regex::Captures<'_>| {
             let own = if &found[1] == "Port=" { 100 * (server - 1) } else { 0 };
-            format!("{}{}", &found[1], found[2].parse::<u16>().expect("a port") + own + moved)
+            format!("{}{}", &found[1], found[2].parse::<u16>().expect("numeric port") + own + moved)
         });
         let text = text.replace("dataDir=z1", &format!("dataDir=z{server}"));
-        std::fs::write(self.shell.path(&format!("z{server}.cfg")), text).expect("a file");
+        std::fs::write(self.shell.path(&format!("z{server}.cfg")), text).expect("write config file");
     }
 
     fn start(&mut self, server: u16) {
@@ -379,7 +378,7 @@ impl Keeper {
                 continue;
             }
             match line.as_str() {
-                // Has a test of its own.
+                // Covered by `documented_migration_replaces_java_servers`.
                 line if line.starts_with("quorate zookeeper /etc/") => {}
                 line if line.starts_with("quorate zookeeper z1.cfg") => {
                     (1..=3).for_each(|server| self.write_file(server));
@@ -408,7 +407,7 @@ impl Keeper {
         (1..=3).for_each(|server| self.start(server));
         self.wait_serving();
         let told = self.shell.run("quorate zk get /greeting --servers $servers");
-        assert!(told.contains("hello"), "what was written after the backup is gone: {told}");
+        assert!(told.contains("hello"), "expected the value from the backup: {told}");
     }
 }
 
@@ -426,23 +425,23 @@ fn java_servers_are_replaced_as_the_page_says() {
     }
     let mut keeper = Keeper::new();
     let lines = commands(&keeper.page);
-    let line = lines.iter().find(|line| line.starts_with("quorate zookeeper /etc/")).expect("the page says how");
+    let line = lines.iter().find(|line| line.starts_with("quorate zookeeper /etc/")).expect("guide has a migration command");
     let mut ensemble = Ensemble::start(&[Server::Java393; 3]);
     let hosts = ensemble.hosts();
-    // Not in the page's shell, where ports are others.
+    // Bypass the guide's shell, which remaps ports.
     let zk = |words: &[&str]| {
         let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(words).args(["--servers", &hosts]).output();
-        succeeded("quorate zk", &output.expect("the binary runs"))
+        succeeded("quorate zk", &output.expect("run quorate"))
     };
     zk(&["create", "/greeting", "hello"]);
-    // The leader last.
+    // Replace the leader last.
     let leader = ensemble.leader();
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         let server = &mut ensemble.servers[index];
         server.terminate();
         keeper.shell.replace("/etc/zookeeper/conf/zoo.cfg", &server.dir.with_extension("cfg").display().to_string());
         keeper.shell.go(&server.name, line);
-        wait("it to serve", || server.mode().is_some());
+        wait("the server to start serving", || server.mode().is_some());
     }
     assert_eq!(zk(&["get", "/greeting"]), "hello\n");
 }

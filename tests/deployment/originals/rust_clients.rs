@@ -1,5 +1,5 @@
-//! Rust's etcd-client and zookeeper-client, as `etcd_clients` and `zookeeper_clients` have those of other languages. To build them takes
-//! longer than all of those take to run, so that `cargo xtask prove` alone does.
+//! Compatibility tests for the etcd-client and zookeeper-client crates. Building them takes longer than running the client tests
+//! of all other languages, so only `cargo xtask prove` runs them.
 
 use crate::etcd::originals::clients as etcd_clients;
 use crate::support::peer;

@@ -1,22 +1,22 @@
-//! Client libraries hear the same from Quorate as from Go etcd: Python's etcd3 and aetcd, and Node's etcd3. Each puts, reads, watches
-//! from now, from the past and from the future, holds leases, waits for a lock that another holds, and transacts.
+//! Compares Quorate with Go etcd through Python's etcd3 and aetcd and Node's etcd3. Each client exercises puts, reads, watches
+//! from current, past and future revisions, leases, lock contention and transactions.
 
 use crate::support::{Cluster, Kind, peer};
 use std::path::Path;
 use std::process::Command;
 
-/// Runs `command` with the endpoints of a new cluster, its leader's first.
+/// Runs `command` with the endpoints of a new cluster, leader first.
 fn drive(mut command: Command, kind: Kind) -> String {
     let cluster = Cluster::start(&[kind; 3]);
     let leader = cluster.leader();
     command.args((0..3).map(|i| &cluster.members[(leader + i) % 3].client));
-    let output = command.output().expect("the client runs");
+    let output = command.output().expect("run client");
     let printed = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{kind:?}:\n{printed}");
     printed
 }
 
-/// `knows`: a line that shows that the program came to its end.
+/// Compares a client's output against both servers. `marker` is a line that proves the client ran to completion.
 pub fn hears_the_same(command: impl Fn() -> Command, knows: &str) {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
@@ -24,7 +24,7 @@ pub fn hears_the_same(command: impl Fn() -> Command, knows: &str) {
     let (go, ours) = (drive(command(), Kind::Go), drive(command(), Kind::Quorate));
     assert!(go.contains(knows), "{go}");
     let differs = go.lines().zip(ours.lines()).find(|(go, ours)| go != ours);
-    assert!(go == ours, "the first difference: {differs:?}\nGo etcd:\n{go}\nQuorate:\n{ours}");
+    assert!(go == ours, "first difference: {differs:?}\nGo etcd:\n{go}\nQuorate:\n{ours}");
 }
 
 fn source(path: &str) -> std::path::PathBuf {

@@ -1,4 +1,4 @@
-//! The unchanged etcdctl cannot tell Quorate from Go etcd: the same commands against both print the same.
+//! Differential tests: unmodified etcdctl must print the same output against Quorate and Go etcd.
 
 pub mod access;
 pub mod leases;
@@ -110,7 +110,7 @@ fn puts_and_gets() -> Vec<Step> {
 fn transactions() -> Vec<Step> {
     let many = |count: usize| {
         (0..count).fold(String::from("\n"), |mut text, i| {
-            writeln!(text, "put many{i:04} x").expect("text grows");
+            writeln!(text, "put many{i:04} x").expect("write to String");
             text
         }) + "\n\n"
     };
@@ -177,7 +177,7 @@ fn cluster() -> Vec<Step> {
     ]
 }
 
-/// What watches from the past see.
+/// Creates the history that watches from a past revision replay.
 fn past() -> Vec<Step> {
     vec![
         step("put past/a 1"),
@@ -188,7 +188,7 @@ fn past() -> Vec<Step> {
     ]
 }
 
-/// Watches, and what happens to what they watch. The last is always a put of END.
+/// Watch commands and the writes that trigger them. The last write is always a put of END.
 fn watches() -> Vec<Watch> {
     let changes = |key: &str| {
         vec![
@@ -199,7 +199,7 @@ fn watches() -> Vec<Watch> {
         ]
     };
     let plain = |line: &str, meanwhile: Vec<Step>| Watch::new(step(line), meanwhile, "END");
-    // As JSON has it: "END" in base64.
+    // JSON output encodes "END" in base64.
     let json = |line: &str, meanwhile: Vec<Step>| Watch::new(step(line), meanwhile, "RU5E");
     let several = "\nput wa 1\nput wb 2\ndel wc\nput w9 END\n\n\n";
     vec![
@@ -217,7 +217,7 @@ fn watches() -> Vec<Watch> {
         plain("watch w --prefix --prev-kv", vec![step("put wc c"), typed("txn", several)]),
         plain("watch w1 --progress-notify", changes("w1")),
         plain("--endpoints={2} watch w1", changes("w1")),
-        // From the past, the future, and what is compacted.
+        // Past, future and compacted start revisions.
         plain("watch past/ --prefix --rev=36", Vec::new()),
         plain("watch past/ --prefix --rev=36 --prev-kv", Vec::new()),
         json("watch past/ --prefix --rev=36 -w json", Vec::new()),
@@ -225,17 +225,17 @@ fn watches() -> Vec<Watch> {
         plain("watch w --prefix --rev=1000", Vec::new()).silent(),
         plain("watch w1 --rev=3", Vec::new()),
         json("watch w1 --rev=3 -w json", Vec::new()),
-        // Interactive, several on one stream, and progress.
+        // Interactive mode: multiple watches per stream, and progress requests.
         Watch::new(typed("watch -i", "watch w1\n"), changes("w1"), "END"),
-        // Two at once print their lines as they come.
+        // The output of two watchers interleaves in any order.
         Watch::new(typed("watch -i", "watch --prefix w\nwatch w5\n"), changes("w5"), "END").twice().only(""),
         Watch::new(typed("watch -i", "watch w1\nprogress\n"), Vec::new(), "progress notify"),
         Watch::new(typed("watch -i", "nonsense\nwatch w1\n"), changes("w1"), "END"),
         Watch::new(typed("watch -i", "watch --rev=x w\nwatch w1\n"), changes("w1"), "END"),
-        // With a command for each event.
+        // Execute a command for each event.
         Watch::new(step("watch w1 -- echo heard"), vec![step("put w1 a"), step("put w1 END")], "heard").twice(),
         Watch::new(step("watch w1 --prefix -- env"), vec![step("put w1 END")], "ETCD_WATCH_VALUE").only("ETCD_WATCH_"),
-        // Refused by etcdctl itself.
+        // Rejected by etcdctl itself.
         plain("watch", Vec::new()),
         plain("watch --rev=x w", Vec::new()),
         plain("watch w1 -w table", Vec::new()).silent(),
@@ -248,7 +248,7 @@ fn etcdctl_prints_the_same_against_go_etcd() {
 }
 
 #[test]
-#[ignore = "starts a thousand programs: `cargo xtask prove` runs it"]
+#[ignore = "spawns a thousand processes: `cargo xtask prove` runs it"]
 fn an_older_etcdctl_prints_the_same_against_go_etcd() {
     prints_the_same("3.4.23");
 }
@@ -262,7 +262,7 @@ fn prints_the_same(version: &str) {
             wrong.compare(&step.to_string(), &go.run(program, &step), &ours.run(program, &step));
         }
         for watch in watches() {
-            // Nothing is there before, so that END is said once.
+            // Delete leftover keys so that END is printed only once.
             for side in [go, ours] {
                 side.run(program, &step("del w --prefix"));
                 side.run(program, &step("del elsewhere"));
@@ -285,21 +285,21 @@ fn streams_that_go_on_print_the_same_against_go_etcd() {
     });
 }
 
-/// It renews every third of its time, until its lease is gone.
+/// `lease keep-alive` renews at a third of the TTL until the lease is revoked.
 fn keep_alive(program: &Path, side: &Side) -> Printed {
     side.run(program, &grant("kept", "lease grant 6"));
     let mut stream = Stream::start(program, side, &step("lease keep-alive {kept}"));
     let renewed = stream.wait_for("keepalived with TTL(6)", 2);
     side.run(program, &step("lease revoke {kept}"));
     let mut printed = stream.join(side);
-    // How often it was renewed in that time is chance.
+    // The number of renewals depends on timing.
     let mut lines: Vec<&str> = printed.stdout.lines().collect();
     lines.dedup();
     printed.stdout = format!("renewed twice: {renewed}\n{}", lines.join("\n"));
     printed
 }
 
-/// A watcher hears the end of a lease that nobody renews.
+/// A watcher receives the deletions when a lease expires.
 fn expiry(program: &Path, side: &Side) -> Printed {
     side.run(program, &grant("short", "lease grant 2"));
     let puts = [step("put short/1 x --lease={short}"), step("put short/2 y --lease={short}")];
@@ -309,13 +309,13 @@ fn expiry(program: &Path, side: &Side) -> Printed {
     stream.end(side)
 }
 
-/// Two want the same lock.
+/// Two clients contend for a lock.
 fn locks(program: &Path, side: &Side) -> Printed {
     let once = side.run(program, &step("lock door echo held once"));
     let mut first = Stream::start(program, side, &step("lock door"));
     let got = first.wait_for("door/", 1);
     let waits = Stream::start(program, side, &step("--endpoints={2} lock door echo held in time"));
-    crate::support::wait("the second to queue", || {
+    crate::support::wait("the second client to queue", || {
         side.run(program, &step("get door/ --prefix --keys-only")).stdout.matches("door/").count() == 2
     });
     let first = first.end(side);
@@ -325,14 +325,14 @@ fn locks(program: &Path, side: &Side) -> Printed {
     Printed { code: second.code, stdout: format!("{once}\n{got}\n{first}\n{second}\n{left}\n{lease}"), stderr: String::new() }
 }
 
-/// Two want the same throne, and a third looks on.
+/// Two candidates campaign while a third client observes.
 fn elections(program: &Path, side: &Side) -> Printed {
     let mut first = Stream::start(program, side, &step("elect throne one"));
     first.wait_for("one", 1);
     let mut looks = Stream::start(program, side, &step("--endpoints={3} elect throne -l"));
     looks.wait_for("one", 1);
     let mut second = Stream::start(program, side, &step("--endpoints={2} elect throne two"));
-    crate::support::wait("the second to queue", || {
+    crate::support::wait("the second candidate to queue", || {
         side.run(program, &step("get throne/ --prefix --keys-only")).stdout.matches("throne/").count() == 2
     });
     let first = first.end(side);
@@ -353,7 +353,7 @@ fn what_etcdctl_cannot_ask_is_answered_alike() {
     });
 }
 
-/// The names in a `member list` sort by id, and which member is which differs: compare the lists member by member.
+/// `member list` sorts by id, and ids differ between the clusters, so the comparison ignores order.
 #[test]
 fn member_lists_say_the_same_in_every_format() {
     let (Some(etcdctls), Some(_)) = (etcdctls(), peer("etcd-3.5.16/etcd")) else { return };
@@ -390,12 +390,12 @@ fn move_leader_moves_the_leader() {
         for (version, program) in &etcdctls {
             let leader = cluster.leader();
             let target = (leader + 1) % 3;
-            let id = format!("{:x}", cluster.members[target].status().expect("a status").id);
+            let id = format!("{:x}", cluster.members[target].status().expect("member reports status").id);
             let moved = etcdctl(program, &cluster.members[leader].client, &["move-leader", &id], "");
             assert_eq!(moved.code, Some(0), "{kind:?}, etcdctl {version}: {moved}");
             assert!(moved.stdout.starts_with("Leadership transferred from "), "{kind:?}: {moved}");
             assert_eq!(cluster.leader(), target, "{kind:?}, etcdctl {version}");
-            // Asked of a member that does not lead, it is refused in the same words.
+            // On a follower, the command fails with the same error for both implementations.
             let refused = etcdctl(program, &cluster.members[leader].client, &["move-leader", &id], "");
             assert_ne!(refused.code, Some(0));
             assert!(refused.stderr.contains("no leader endpoint given at"), "{kind:?}: {refused}");

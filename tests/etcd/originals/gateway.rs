@@ -1,4 +1,4 @@
-//! The JSON gateway: curl hears the same from Go etcd and from Quorate.
+//! Compares the JSON gateways of Go etcd and Quorate through curl.
 
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
 use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer, wait};
@@ -6,7 +6,7 @@ use regex::Regex;
 use serde_json::Value;
 use std::process::{Command, Stdio};
 
-/// What is asked, in this order. Keys and values are base64.
+/// Path and body of each request, in order. Keys and values are base64.
 const QUESTIONS: [(&str, &str); 31] = [
     ("/v3/kv/put", r#"{"key":"Zm9v","value":"YmFy"}"#),
     ("/v3/kv/range", r#"{"key":"Zm9v"}"#),
@@ -50,14 +50,14 @@ fn post(member: &Member, path: &str, body: &str) -> (String, Value) {
     let output = Command::new("curl")
         .args(["-s", "-m", "20", "-w", "\n%{http_code}", "-d", body, &format!("{}{path}", member.client)])
         .output()
-        .expect("curl runs");
-    let told = String::from_utf8(output.stdout).expect("text");
-    let (answer, status) = told.trim_end().rsplit_once('\n').expect("a status");
+        .expect("run curl");
+    let told = String::from_utf8(output.stdout).expect("UTF-8 output");
+    let (answer, status) = told.trim_end().rsplit_once('\n').expect("output ends with the status code");
     (status.to_owned(), serde_json::from_str(answer.trim()).unwrap_or_else(|_| Value::from(answer.trim())))
 }
 
-/// What may differ: ids, terms, sizes and places. And what one form of the gateway says and the other leaves out: what has its default value, and an error's
-/// text a second time.
+/// Removes cluster-specific fields (ids, terms, sizes, URLs) and fields that only some gateway versions emit (default values, the
+/// duplicate error text).
 fn comparable(answer: Value) -> Value {
     const OWN: [&str; 15] = [
         "cluster_id",
@@ -104,7 +104,7 @@ fn curl_hears_the_same_from_both() {
     for (path, body) in QUESTIONS {
         let [go, ours] = clusters.each_ref().map(|cluster| post(&cluster.members[0], path, body));
         println!("{path} {body}\n  {} {}\n  {} {}", go.0, go.1, ours.0, ours.1);
-        // What is wrong with JSON each library says in its own words.
+        // JSON syntax errors are library-specific, so they are checked separately below.
         let same = go.0 == ours.0 && comparable(go.1.clone()) == comparable(ours.1.clone());
         if !same {
             differ.push(format!("{path} {body}\n  Go etcd: {go:?}\n  Quorate: {ours:?}"));
@@ -123,30 +123,30 @@ fn curl_hears_the_same_from_both() {
         );
     }
     assert_eq!(post(ours, "/v3/nothing", "{}").0, "404");
-    // Nothing that does not end is kept.
+    // Unterminated input must not be buffered without limit.
     let endless = format!("{{\"ID\":\"{}", "7".repeat(100_000));
     for path in ["/v3/lease/keepalive", "/v3/lease/grant"] {
         let (status, answer) = post(ours, path, &endless);
         assert!(status == "429" && answer["code"] == 8, "{path}: {status} {answer}");
     }
 
-    // A watch: a line for each answer, as it comes.
+    // A watch streams one line per response.
     let asked = r#"{"create_request":{"key":"dw=="}}"#;
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let told = folder.path().join("watch");
     let mut curl = Command::new("curl")
-        .args(["-s", "-N", "-o", told.to_str().expect("text"), "-d", asked, &format!("{}/v3/watch", ours.client)])
+        .args(["-s", "-N", "-o", told.to_str().expect("UTF-8 path"), "-d", asked, &format!("{}/v3/watch", ours.client)])
         .stdout(Stdio::null())
         .spawn()
-        .expect("curl runs");
+        .expect("spawn curl");
     let lines = || std::fs::read_to_string(&told).unwrap_or_default();
     wait("the watch to be created", || lines().contains(r#""created":true"#));
     post(ours, "/v3/kv/put", r#"{"key":"dw==","value":"MQ=="}"#);
     let event = Regex::new(r#"\{"result":\{"header":\{[^}]*\},"events":\[\{"kv":\{"key":"dw=="[^}]*"value":"MQ=="\}\}\]\}\}\n"#)
-        .expect("a good pattern");
+        .expect("valid regex");
     wait("the event", || event.is_match(&lines()));
-    curl.kill().expect("a signal");
-    curl.wait().expect("an exit status");
+    curl.kill().expect("kill curl");
+    curl.wait().expect("wait for curl");
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn a_certificate_authenticates_a_user_only_over_grpc() {
             "--key",
             "root.key",
         ]);
-        let output = curl.args(options).args(["-d", body, &format!("{url}/{path}")]).output().expect("curl runs");
+        let output = curl.args(options).args(["-d", body, &format!("{url}/{path}")]).output().expect("run curl");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     wait("the member to serve", || post("v3/auth/status", "", &[]).contains("header"));

@@ -1,4 +1,4 @@
-//! Answers that leave in pieces are the ones that Go etcd makes whole.
+//! Streamed responses must equal the responses that Go etcd builds in memory.
 
 use crate::support::dice::ops;
 use crate::support::watching::connect;
@@ -11,7 +11,7 @@ fn txn(steps: Vec<Op>) -> TxnRequest {
     TxnRequest { success: ops(steps), ..TxnRequest::default() }
 }
 
-/// Of 120 keys with 100 KB each, a transaction reads and deletes some between its writes. Then the others are deleted.
+/// Writes 120 keys of 100 KB, runs a transaction that mixes reads, deletes and puts, then deletes the remaining keys.
 async fn answers(kind: Kind) -> (TxnResponse, DeleteRangeResponse) {
     let cluster = Cluster::start(&[kind]);
     let mut kv = KvClient::new(connect(&cluster.members[0]).await).max_decoding_message_size(usize::MAX);
@@ -20,7 +20,7 @@ async fn answers(kind: Kind) -> (TxnResponse, DeleteRangeResponse) {
         Op::RequestPut(PutRequest { key, value, prev_kv: true, ..PutRequest::default() })
     };
     for first in (0..120).step_by(10) {
-        kv.txn(txn((first..first + 10).map(|number| put(number, 100_000)).collect())).await.expect("ten puts");
+        kv.txn(txn((first..first + 10).map(|number| put(number, 100_000)).collect())).await.expect("puts succeed");
     }
     let all = || RangeRequest { key: "k/".into(), range_end: "k0".into(), ..RangeRequest::default() };
     let delete = |from: &'static str| DeleteRangeRequest { key: from.into(), range_end: "k0".into(), prev_kv: true };
@@ -35,9 +35,9 @@ async fn answers(kind: Kind) -> (TxnResponse, DeleteRangeResponse) {
         Op::RequestRange(RangeRequest { min_mod_revision: 14, ..all() }),
         Op::RequestRange(RangeRequest { revision: 3, ..all() }),
     ];
-    let done = kv.txn(txn(steps)).await.expect("a transaction").into_inner();
-    let deleted = kv.delete_range(delete("k/")).await.expect("a deletion").into_inner();
-    assert_eq!([&done.header, &deleted.header].map(|header| header.as_ref().expect("a header").revision), [14, 15]);
+    let done = kv.txn(txn(steps)).await.expect("transaction succeeds").into_inner();
+    let deleted = kv.delete_range(delete("k/")).await.expect("delete succeeds").into_inner();
+    assert_eq!([&done.header, &deleted.header].map(|header| header.as_ref().expect("response has a header").revision), [14, 15]);
     (TxnResponse { header: None, ..done }, DeleteRangeResponse { header: None, ..deleted })
 }
 

@@ -1,4 +1,4 @@
-//! Leases outlive leaders and nothing outlives its lease, in clusters of either kind and of both.
+//! Leases survive leader changes and keys expire with their lease, in Quorate, Go and mixed clusters.
 
 use crate::support::compare::{etcdctl, mask};
 use crate::support::{Cluster, Kind, etcdctls, peer, wait};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// What a busy machine may add to the time until a key is seen to be gone.
+/// Extra time allowed for observing an expiry on a busy machine.
 const SLACK: Duration = Duration::from_secs(2);
 
 struct Leased {
@@ -20,7 +20,7 @@ impl Leased {
         Some(Leased { cluster: Cluster::start(kinds), etcdctl })
     }
 
-    /// What a command says, through one member; a blank separates words.
+    /// Runs a space-separated etcdctl command against `member` and returns its stdout.
     fn say(&self, member: usize, line: &str) -> String {
         let words: Vec<&str> = line.split(' ').collect();
         let printed = etcdctl(&self.etcdctl, &self.cluster.members[member].client, &words, "");
@@ -28,10 +28,10 @@ impl Leased {
         printed.stdout
     }
 
-    /// Grants a lease with a key of its name.
+    /// Grants a lease and attaches a key named after the lease id.
     fn grant(&self, member: usize, ttl: u64) -> String {
         let said = self.say(member, &format!("lease grant {ttl}"));
-        let id = said.split(' ').nth(1).expect("an id").to_owned();
+        let id = said.split(' ').nth(1).expect("output has a lease id").to_owned();
         self.say(member, &format!("put --lease={id} {id} held"));
         id
     }
@@ -41,14 +41,14 @@ impl Leased {
         assert!(said.contains("keepalived with TTL("), "{said}");
     }
 
-    /// Seconds, by the account of one member, who may have to ask.
+    /// Remaining TTL in seconds, queried through `member`.
     fn left(&self, member: usize, id: &str) -> i64 {
         let said = self.say(member, &format!("lease timetolive {id} -w json"));
-        let answer: serde_json::Value = serde_json::from_str(&said).expect("JSON");
+        let answer: serde_json::Value = serde_json::from_str(&said).expect("valid JSON");
         answer["ttl"].as_i64().unwrap_or(0)
     }
 
-    /// Whether the lease's key is there, as one member has it.
+    /// Checks for the lease's key with a serializable read on `member`.
     fn holds(&self, member: usize, id: &str) -> bool {
         self.say(member, &format!("get --consistency=s {id}")).contains("held")
     }
@@ -56,17 +56,17 @@ impl Leased {
     fn lead(&self, target: usize) {
         let leader = self.cluster.leader();
         if leader != target {
-            let id = format!("{:x}", self.cluster.members[target].status().expect("a status").id);
+            let id = format!("{:x}", self.cluster.members[target].status().expect("member reports status").id);
             self.say(leader, &format!("move-leader {id}"));
         }
         assert_eq!(self.cluster.leader(), target);
     }
 
-    /// Waits until the key is gone everywhere; returns since when `begin` that took.
+    /// Waits until the key is deleted on all running members. Returns the time since `started`.
     fn wait_gone(&self, id: &str, begin: Instant) -> Duration {
         for (i, member) in self.cluster.members.iter().enumerate() {
             if member.is_running() {
-                wait("the key to go with its lease", || !self.holds(i, id));
+                wait("the leased key to be deleted", || !self.holds(i, id));
             }
         }
         begin.elapsed()
@@ -74,7 +74,7 @@ impl Leased {
 
     fn signal(&self, member: usize, name: &str) {
         let sent = Command::new("kill").arg(name).arg(self.cluster.members[member].pid().to_string()).status();
-        assert!(sent.expect("the command kill").success());
+        assert!(sent.expect("run kill").success());
     }
 }
 
@@ -88,22 +88,22 @@ fn members_of_both_kinds_hand_keep_alives_to_a_leader_of_the_other() {
         while begin.elapsed() < Duration::from_secs(6) {
             leased.renew(follower, &id);
             let left = leased.left(follower, &id);
-            assert!((2..=4).contains(&left), "{left} s are left, says member {follower} under leader {leader}");
+            assert!((2..=4).contains(&left), "member {follower} reports a TTL of {left} s under leader {leader}");
             std::thread::sleep(Duration::from_millis(700));
         }
-        assert!(leased.holds(follower, &id), "kept alive through member {follower}, under leader {leader}");
-        assert_eq!(leased.left(follower, "12345"), -1, "an unknown lease");
+        assert!(leased.holds(follower, &id), "lease expired despite keep-alives via member {follower} under leader {leader}");
+        assert_eq!(leased.left(follower, "12345"), -1, "TTL of an unknown lease");
         leased.say(follower, &format!("lease revoke {id}"));
         leased.wait_gone(&id, begin);
     }
-    // Nobody renews it: it ends whoever leads.
+    // Without keep-alives, a lease expires under either kind of leader.
     for leader in [0, 1] {
         leased.lead(leader);
         let begin = Instant::now();
         let id = leased.grant(2, 2);
         let took = leased.wait_gone(&id, begin);
-        assert!(took >= Duration::from_secs(2), "after {took:?}");
-        assert!(took <= Duration::from_secs(3) + SLACK, "after {took:?}");
+        assert!(took >= Duration::from_secs(2), "expired after {took:?}");
+        assert!(took <= Duration::from_secs(3) + SLACK, "expired after {took:?}");
     }
 }
 
@@ -113,9 +113,9 @@ fn a_key_goes_with_its_lease_in_time_even_if_the_leader_dies() {
     let begin = Instant::now();
     let id = leased.grant(0, 3);
     let took = leased.wait_gone(&id, begin);
-    assert!((Duration::from_secs(3)..Duration::from_secs(4) + SLACK).contains(&took), "after {took:?}");
+    assert!((Duration::from_secs(3)..Duration::from_secs(4) + SLACK).contains(&took), "expired after {took:?}");
 
-    // The next leader gives it its whole life, and an election timeout for those who found nobody to renew with.
+    // The new leader grants the full TTL, plus an election timeout for clients that could not renew during the election.
     let leader = leased.cluster.leader();
     let begin = Instant::now();
     let id = leased.grant(leader, 3);
@@ -125,7 +125,7 @@ fn a_key_goes_with_its_lease_in_time_even_if_the_leader_dies() {
     leased.wait_gone(&id, begin);
     let after = died.elapsed();
     assert!(begin.elapsed() >= Duration::from_secs(3));
-    assert!(after <= Duration::from_secs(3 + 1 + 1 + 1) + SLACK, "{after:?} after the death");
+    assert!(after <= Duration::from_secs(3 + 1 + 1 + 1) + SLACK, "expired {after:?} after the leader was killed");
     assert!(!leased.say(survivor, "lease list").contains(&id));
 }
 
@@ -136,25 +136,24 @@ fn what_is_left_of_a_lease_survives_its_leaders() {
     let begin = Instant::now();
     let id = leased.grant(leader, 20);
     let renewed = leased.grant(leader, 20);
-    // Half of its life goes by in silence.
-    wait("half of it to pass", || leased.left(leader, &id) < 10);
+    wait("half of the TTL to elapse", || leased.left(leader, &id) < 10);
     leased.renew(leader, &renewed);
     leased.cluster.members[leader].kill();
     let survivor = leased.cluster.leader();
     let left = leased.left(survivor, &id);
-    assert!((8..=11).contains(&left), "{left} s are left of 20");
+    assert!((8..=11).contains(&left), "remaining TTL is {left} s of 20 s");
     let left = leased.left(survivor, &renewed);
-    assert!((18..=21).contains(&left), "{left} s are left of one that was renewed");
+    assert!((18..=21).contains(&left), "remaining TTL of the renewed lease is {left} s");
 
-    // And once more, by hand-over.
+    // Repeat with a leadership transfer.
     leased.cluster.members[leader].spawn();
     leased.cluster.wait_healthy();
     let next = (survivor + 1) % 3;
     leased.lead(next);
     let left = leased.left(survivor, &id);
-    assert!(left <= 11, "{left} s are left");
+    assert!(left <= 11, "remaining TTL is {left} s");
     let took = leased.wait_gone(&id, begin);
-    assert!(took >= Duration::from_secs(20), "after {took:?}");
+    assert!(took >= Duration::from_secs(20), "expired after {took:?}");
     assert!(leased.holds(survivor, &renewed));
 }
 
@@ -166,7 +165,7 @@ fn a_leader_that_was_paused_ends_no_lease_that_another_leader_renewed() {
     let id = leased.grant(leader, 3);
     leased.signal(leader, "-STOP");
     let begin = Instant::now();
-    wait("another leader", || {
+    wait("a new leader", || {
         leased.cluster.members[other].status().is_some_and(|status| status.leader != 0) && {
             let words = ["--command-timeout=1s", "lease", "keep-alive", "--once", &id];
             etcdctl(&leased.etcdctl, &leased.cluster.members[other].client, &words, "").code == Some(0)
@@ -176,7 +175,7 @@ fn a_leader_that_was_paused_ends_no_lease_that_another_leader_renewed() {
         leased.renew(other, &id);
         std::thread::sleep(Duration::from_millis(500));
     }
-    // Its clock says that the lease ran out long ago.
+    // By the paused leader's clock, the lease expired long ago.
     leased.signal(leader, "-CONT");
     let resumed = Instant::now();
     while resumed.elapsed() < Duration::from_secs(3) {
@@ -184,7 +183,7 @@ fn a_leader_that_was_paused_ends_no_lease_that_another_leader_renewed() {
         std::thread::sleep(Duration::from_millis(500));
     }
     for member in 0..3 {
-        assert!(leased.holds(member, &id), "member {member} lost it");
+        assert!(leased.holds(member, &id), "member {member} lost the key");
     }
 }
 
@@ -200,7 +199,7 @@ fn etcdctl_says_of_leases_what_it_says_against_go() {
     }
 }
 
-/// What etcdctl prints, command by command. `{lease}` is the last lease granted.
+/// Returns the masked output of each command. `{lease}` expands to the last lease granted.
 fn converse(leased: &Leased, program: &Path) -> Vec<String> {
     let lines = [
         "lease list",
@@ -213,7 +212,7 @@ fn converse(leased: &Leased, program: &Path) -> Vec<String> {
         "lease timetolive {lease} --keys",
         "put --lease={lease} a 2 --prev-kv",
         "get a -w fields",
-        // Of several keys Go prints any one first.
+        // Attach only one key, because Go etcd lists them in random order.
         "lease timetolive {lease} --keys -w fields",
         "lease keep-alive --once {lease}",
         "lease keep-alive --once {lease} -w json",
@@ -224,7 +223,7 @@ fn converse(leased: &Leased, program: &Path) -> Vec<String> {
         "lease timetolive {lease} -w json",
         "lease keep-alive --once {lease}",
         "lease grant 1",
-        // It would be gone soon, on one side sooner than on the other.
+        // Revoke the short lease, which would expire at different times in the two clusters.
         "lease revoke {lease}",
         "lease grant -5 -w json",
         "lease grant 9000000000",
@@ -248,11 +247,11 @@ fn converse(leased: &Leased, program: &Path) -> Vec<String> {
         if let Some(id) = printed.stdout.strip_prefix("lease ").and_then(|rest| rest.split_once(" granted")) {
             lease = id.0.to_owned();
         }
-        // One second more or less may have gone by.
+        // Mask TTLs, which can differ by a second.
         let printed = mask(&printed, &[(endpoint.replace("http://", ""), "ENDPOINT".into()), (lease.clone(), "LEASE".into())]);
         let mut text = format!("{line}\n{printed}").replace(&lease, "LEASE");
         for (pattern, replacement) in [(r#"("ttl":|"TTL" : )\d\d+"#, "${1}N"), (r"\b\d{15,}\b", "ID")] {
-            text = regex::Regex::new(pattern).expect("a good pattern").replace_all(&text, replacement).into_owned();
+            text = regex::Regex::new(pattern).expect("valid regex").replace_all(&text, replacement).into_owned();
         }
         said.push(text);
     }

@@ -1,4 +1,4 @@
-//! The locks and elections that a server keeps for clients: Quorate's tell the story that Go etcd's tell.
+//! Compares Quorate's Lock and Election services with Go etcd's.
 
 use crate::support::{Cluster, Kind, peer};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-/// Long enough for what nobody can see from outside: that an observer listens, or was told.
+/// Delay for an observer to subscribe or be notified, neither of which the test can detect.
 const A_WHILE: Duration = Duration::from_millis(300);
 
 #[test]
@@ -22,19 +22,19 @@ fn both_kinds_tell_the_same_story() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     let [theirs, ours] = [Kind::Go, Kind::Quorate].map(|kind| {
         let cluster = Cluster::start(&[kind]);
         runtime.block_on(async {
-            let endpoint = Channel::from_shared(cluster.members[0].client.clone()).expect("a URL");
-            story(endpoint.connect().await.expect("a member that listens")).await
+            let endpoint = Channel::from_shared(cluster.members[0].client.clone()).expect("valid URL");
+            story(endpoint.connect().await.expect("connect to member")).await
         })
     });
     assert!(theirs.len() > 15, "{theirs:#?}");
     assert_eq!(ours, theirs);
 }
 
-/// What was told, without what differs from cluster to cluster.
+/// Formats a result without the cluster-specific header fields.
 fn told<T: Debug>(answer: Result<Response<T>, Status>, header: impl Fn(&mut T) -> &mut Option<ResponseHeader>) -> String {
     match answer.map(Response::into_inner) {
         Ok(mut answer) => {
@@ -45,14 +45,14 @@ fn told<T: Debug>(answer: Result<Response<T>, Status>, header: impl Fn(&mut T) -
     }
 }
 
-/// Waits until so many stand in line for a name.
+/// Waits until `count` clients hold or wait for `name`.
 async fn line_up(channel: &Channel, name: &str, count: i64) {
     let mut kv = KvClient::new(channel.clone());
     let (key, range_end) = (format!("{name}/").into(), format!("{name}0").into());
     let request = RangeRequest { key, range_end, count_only: true, ..Default::default() };
     let begin = Instant::now();
-    while kv.range(request.clone()).await.expect("a count").into_inner().count != count {
-        assert!(begin.elapsed() < Duration::from_secs(60), "{count} never stood in line for {name}");
+    while kv.range(request.clone()).await.expect("range succeeds").into_inner().count != count {
+        assert!(begin.elapsed() < Duration::from_secs(60), "timed out waiting for {count} contenders for {name}");
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -61,7 +61,7 @@ async fn story(channel: Channel) -> Vec<String> {
     let mut story = Vec::new();
     let mut leases = LeaseClient::new(channel.clone());
     for id in [7, 8, 9] {
-        leases.lease_grant(LeaseGrantRequest { id, ttl: 60 }).await.expect("a lease");
+        leases.lease_grant(LeaseGrantRequest { id, ttl: 60 }).await.expect("grant lease");
     }
     let lock = |lease: i64| {
         let mut client = LockClient::new(channel.clone());
@@ -70,18 +70,18 @@ async fn story(channel: Channel) -> Vec<String> {
         )
     };
     let mut unlock = LockClient::new(channel.clone());
-    story.push(lock(1234).await.expect("no panic"));
-    story.push(lock(7).await.expect("no panic"));
-    story.push(lock(7).await.expect("no panic"));
+    story.push(lock(1234).await.expect("join task"));
+    story.push(lock(7).await.expect("join task"));
+    story.push(lock(7).await.expect("join task"));
     let second = lock(8);
     line_up(&channel, "door", 2).await;
     let third = lock(9);
     line_up(&channel, "door", 3).await;
     story.push(format!("{} {}", second.is_finished(), third.is_finished()));
-    leases.lease_revoke(LeaseRevokeRequest { id: 8 }).await.expect("a lease that was there");
+    leases.lease_revoke(LeaseRevokeRequest { id: 8 }).await.expect("revoke lease");
     story.push(told(unlock.unlock(UnlockRequest { key: "door/7".into() }).await, |answer| &mut answer.header));
-    story.push(second.await.expect("no panic"));
-    story.push(third.await.expect("no panic"));
+    story.push(second.await.expect("join task"));
+    story.push(third.await.expect("join task"));
     story.push(told(unlock.unlock(UnlockRequest { key: "nothing".into() }).await, |answer| &mut answer.header));
     story.push(told(unlock.unlock(UnlockRequest::default()).await, |answer| &mut answer.header));
 
@@ -89,13 +89,13 @@ async fn story(channel: Channel) -> Vec<String> {
     let leader = || LeaderRequest { name: "mayor".into() };
     let campaign = |lease: i64, value: &str| CampaignRequest { name: "mayor".into(), lease, value: value.to_owned().into() };
     story.push(told(election.leader(leader()).await, |answer| &mut answer.header));
-    // Go's stream begins with its first message.
+    // In Go etcd, `observe` does not return until there is a first message.
     let mut observer = election.clone();
     let request = leader();
     let observing = tokio::spawn(async move { observer.observe(request).await });
     sleep(A_WHILE).await;
     story.push(told(election.campaign(campaign(1234, "nobody")).await, |answer| &mut answer.header));
-    let won = election.campaign(campaign(7, "one")).await.map(Response::into_inner).expect("no rival");
+    let won = election.campaign(campaign(7, "one")).await.map(Response::into_inner).expect("uncontested campaign succeeds");
     let key = won.leader.clone();
     story.push(format!("{key:?}"));
     story.push(told(election.campaign(campaign(7, "one again")).await, |answer| &mut answer.header));
@@ -108,14 +108,14 @@ async fn story(channel: Channel) -> Vec<String> {
     story.push(told(election.proclaim(proclaim(key.clone())).await, |answer| &mut answer.header));
     sleep(A_WHILE).await;
     story.push(told(election.resign(ResignRequest { leader: key.clone() }).await, |answer| &mut answer.header));
-    story.push(second.await.expect("no panic"));
+    story.push(second.await.expect("join task"));
     story.push(told(election.proclaim(proclaim(key.clone())).await, |answer| &mut answer.header));
     story.push(told(election.proclaim(proclaim(None)).await, |answer| &mut answer.header));
     story.push(told(election.resign(ResignRequest { leader: key }).await, |answer| &mut answer.header));
     story.push(told(election.resign(ResignRequest { leader: None }).await, |answer| &mut answer.header));
-    let mut observed = observing.await.expect("no panic").expect("a stream").into_inner();
+    let mut observed = observing.await.expect("join task").expect("observe succeeds").into_inner();
     for _ in 0..4 {
-        let seen = observed.message().await.map(|seen| Response::new(seen.expect("it goes on")));
+        let seen = observed.message().await.map(|seen| Response::new(seen.expect("stream is open")));
         story.push(told(seen, |answer| &mut answer.header));
     }
     story

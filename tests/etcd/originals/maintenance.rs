@@ -1,4 +1,4 @@
-//! What operators do to a store and what it does by itself: compaction, quotas, alarms, checksums.
+//! Manual and automatic store maintenance: compaction, quotas, alarms and hashes.
 
 use crate::support::compare::{Printed, etcdctl};
 use crate::support::{Cluster, Kind, http_get, peer, wait};
@@ -9,9 +9,9 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use tonic::transport::Channel;
 
-/// The sample of a metric without labels.
+/// Returns the value of an unlabeled metric.
 fn metric(url: &str, name: &str) -> f64 {
-    let text = http_get(url, "/metrics").expect("metrics");
+    let text = http_get(url, "/metrics").expect("fetch metrics");
     let line = text.lines().find(|line| line.starts_with(&format!("{name} "))).unwrap_or_else(|| panic!("no {name} in\n{text}"));
     line.rsplit(' ').next().and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("{line}"))
 }
@@ -21,10 +21,9 @@ fn is_ok(printed: &Printed) {
 }
 
 fn revision(cluster: &Cluster, member: usize) -> i64 {
-    cluster.members[member].status().expect("a status").revision
+    cluster.members[member].status().expect("member reports status").revision
 }
 
-/// Writes one key so many times.
 fn overwrite(ctl: &Path, url: &str, times: usize, value: &str) {
     for _ in 0..times {
         is_ok(&etcdctl(ctl, url, &["put", "key", value], ""));
@@ -41,8 +40,8 @@ fn a_physical_compaction_is_answered_when_the_space_is_free() {
     assert!(size() > 500_000.0);
     let now = revision(&cluster, 0).to_string();
     is_ok(&etcdctl(&ctl, &url, &["compaction", &now, "--physical"], ""));
-    assert!(size() < 50_000.0, "{} bytes are left", size());
-    // It had been done: nothing is left to wait for.
+    assert!(size() < 50_000.0, "{} bytes still in use", size());
+    // Repeating the compaction fails instead of waiting.
     let again = etcdctl(&ctl, &url, &["compaction", &now, "--physical"], "");
     assert!(again.stderr.contains("mvcc: required revision has been compacted"), "{again}");
 }
@@ -53,12 +52,12 @@ fn a_member_over_its_quota_refuses_and_a_compaction_makes_room() {
     let cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--quota-backend-bytes=300000"], &[]);
     let (url, other) = (&cluster.members[0].client, &cluster.members[1].client);
     let put = |url: &str| etcdctl(&ctl, url, &["put", "key", &"x".repeat(20_000)], "");
-    let refused = (0..100).map(|_| put(url)).find(|printed| printed.code != Some(0)).expect("the quota is full one day");
+    let refused = (0..100).map(|_| put(url)).find(|printed| printed.code != Some(0)).expect("a put exceeds the quota");
     assert!(refused.stderr.contains("etcdserver: mvcc: database space exceeded"), "{refused}");
     let listed = etcdctl(&ctl, url, &["alarm", "list"], "");
     assert!(listed.stdout.contains("alarm:NOSPACE"), "{listed}");
-    assert!(put(other).stderr.contains("etcdserver: mvcc: database space exceeded"), "no member takes more");
-    // Whoever deletes frees space, so that is let through.
+    assert!(put(other).stderr.contains("etcdserver: mvcc: database space exceeded"), "every member must reject puts");
+    // Deletes free space, so they are still allowed.
     is_ok(&etcdctl(&ctl, other, &["del", "key"], ""));
     is_ok(&etcdctl(&ctl, url, &["get", "key"], ""));
 
@@ -68,7 +67,7 @@ fn a_member_over_its_quota_refuses_and_a_compaction_makes_room() {
         is_ok(&etcdctl(&ctl, &member.client, &["defrag"], ""));
     }
     let disarmed = etcdctl(&ctl, url, &["alarm", "disarm"], "");
-    assert!(disarmed.stdout.contains("alarm:NOSPACE"), "who follows etcd's guide sees the alarm go: {disarmed}");
+    assert!(disarmed.stdout.contains("alarm:NOSPACE"), "disarm must list the alarm, as in etcd's guide: {disarmed}");
     wait("the alarm to be cleared", || etcdctl(&ctl, url, &["alarm", "list"], "").stdout.is_empty());
     is_ok(&put(url));
     is_ok(&put(other));
@@ -90,29 +89,29 @@ fn an_alarm_can_be_disarmed_by_hand_and_there_is_nothing_to_defragment() {
     }
 }
 
-/// What `/members/hashkv` answers.
+/// Returns the status line and body of `/members/hashkv`.
 fn hash_kv(url: &str, revision: i64) -> String {
-    let address = url.strip_prefix("http://").expect("a URL");
-    let mut stream = TcpStream::connect(address).expect("the peer port");
+    let address = url.strip_prefix("http://").expect("HTTP URL");
+    let mut stream = TcpStream::connect(address).expect("connect to peer port");
     let question = format!("{{\"revision\":{revision}}}");
     write!(
         stream,
         "GET /members/hashkv HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{question}",
         question.len()
     )
-    .expect("a question");
-    // Go's peer port takes five seconds to close a connection, so the answer's length says where it ends.
+    .expect("send request");
+    // Go etcd takes 5 s to close a peer connection, so use Content-Length instead of reading to EOF.
     let mut lines = BufReader::new(stream);
     let (mut status, mut line, mut length) = (String::new(), String::new(), 0);
-    lines.read_line(&mut status).expect("a status");
-    while lines.read_line(&mut line).expect("a head") > 2 {
+    lines.read_line(&mut status).expect("read status line");
+    while lines.read_line(&mut line).expect("read header") > 2 {
         if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
-            length = value.trim().parse().expect("a length");
+            length = value.trim().parse().expect("numeric Content-Length");
         }
         line.clear();
     }
     let mut body = vec![0; length];
-    lines.read_exact(&mut body).expect("a body");
+    lines.read_exact(&mut body).expect("read body");
     format!("{}: {}", status.trim_end(), String::from_utf8_lossy(&body))
 }
 
@@ -132,7 +131,7 @@ fn members_of_both_kinds_agree_on_every_hash_and_check_each_other() {
     overwrite(&ctl, &url, 5, "two");
     is_ok(&etcdctl(&ctl, &url, &["put", "other", "value"], ""));
     let assert_equal = |cluster: &Cluster, revision: i64| {
-        wait(&format!("all to have the same checksum of revision {revision}"), || {
+        wait(&format!("matching hashes at revision {revision}"), || {
             let hashes: Vec<String> = cluster.members.iter().map(|member| hash_kv(&member.peer, revision)).collect();
             hashes.iter().all(|hash| *hash == hashes[0])
         });
@@ -142,10 +141,10 @@ fn members_of_both_kinds_agree_on_every_hash_and_check_each_other() {
     for at in 0..=last + 1 {
         assert_equal(&cluster, at);
     }
-    // A compaction's checksum is remembered as of the compaction before it, on members of both kinds.
+    // Both implementations cache a compaction's hash with the previous compact revision.
     for at in [5, 12, last] {
         is_ok(&etcdctl(&ctl, &url, &["compaction", &at.to_string(), "--physical"], ""));
-        wait("the checksum of the compaction", || {
+        wait("the compaction hash", || {
             cluster.members.iter().all(|m| !hash_kv(&m.peer, at).contains(&format!("\"compact_revision\":{at}")))
         });
         for asked in 0..=last {
@@ -154,9 +153,9 @@ fn members_of_both_kinds_agree_on_every_hash_and_check_each_other() {
     }
     assert!(hash_kv(&cluster.members[0].peer, last).contains("\"compact_revision\":12"));
 
-    // Both kinds check, as leaders, and find nothing.
+    // As leader, each implementation runs the periodic check and finds no corruption.
     for leader in 0..3 {
-        let id = format!("{:x}", cluster.members[leader].status().expect("a status").id);
+        let id = format!("{:x}", cluster.members[leader].status().expect("member reports status").id);
         let now = cluster.leader();
         if now != leader {
             is_ok(&etcdctl(&ctl, &cluster.members[now].client, &["move-leader", &id], ""));
@@ -165,26 +164,26 @@ fn members_of_both_kinds_agree_on_every_hash_and_check_each_other() {
         let checked = |cluster: &Cluster| {
             cluster.members[leader].log_contains(&["finished peer corruption check", "compared the history of members"])
         };
-        wait("a check", || checked(&cluster));
+        wait("a corruption check", || checked(&cluster));
         let alarms = etcdctl(&ctl, &url, &["alarm", "list"], "");
         assert_eq!(alarms.stdout, "", "{alarms}");
     }
 
-    // The check at the start lets a member that holds what the others do come back.
+    // A consistent member passes the initial corruption check.
     cluster.members[0].kill();
     cluster.members[0].spawn();
     cluster.members[0].wait_healthy();
     assert!(cluster.members[0].log_contains(&["comparing the history here with that of the other members"]));
 }
 
-/// What Maintenance.Hash answers at each member.
+/// Returns each member's `Maintenance.Hash` result.
 fn whole_hashes(cluster: &Cluster) -> Vec<u32> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     runtime.block_on(async {
         let mut hashes = Vec::new();
         for url in cluster.endpoints() {
-            let channel = Channel::from_shared(url).expect("a URL").connect().await.expect("a member that listens");
-            let answer = MaintenanceClient::new(channel).hash(HashRequest {}).await.expect("a checksum");
+            let channel = Channel::from_shared(url).expect("valid URL").connect().await.expect("connect to member");
+            let answer = MaintenanceClient::new(channel).hash(HashRequest {}).await.expect("Hash succeeds");
             hashes.push(answer.into_inner().hash);
         }
         hashes
@@ -197,7 +196,7 @@ fn the_checksum_of_everything_is_gos() {
     let cluster = Cluster::start(&[Kind::Quorate, Kind::Go, Kind::Quorate]);
     let url = &cluster.members[0].client;
     let assert_equal = |what: &str| {
-        wait(&format!("the same checksum {what}"), || {
+        wait(&format!("matching hashes {what}"), || {
             let hashes = whole_hashes(&cluster);
             hashes.iter().all(|&hash| hash == hashes[0])
         });
@@ -206,7 +205,7 @@ fn the_checksum_of_everything_is_gos() {
     overwrite(&ctl, url, 5, "value");
     is_ok(&etcdctl(&ctl, url, &["del", "key"], ""));
     let granted = etcdctl(&ctl, url, &["lease", "grant", "600"], "");
-    let lease = granted.stdout.split(' ').nth(1).expect("an id").to_owned();
+    let lease = granted.stdout.split(' ').nth(1).expect("output has a lease id").to_owned();
     is_ok(&etcdctl(&ctl, url, &["put", "leased", "value", &format!("--lease={lease}")], ""));
     assert_equal("with a deletion and a lease");
     for at in ["4", "7"] {
@@ -223,7 +222,7 @@ fn the_checksum_of_everything_is_gos() {
     assert_equal("with users and roles");
 }
 
-/// Answers every question for a checksum as a member would that holds something else.
+/// Simulates a corrupt member by returning a wrong hash for every HashKV request.
 fn impostor(listener: &TcpListener) {
     for stream in listener.incoming().flatten() {
         let mut lines = BufReader::new(stream);
@@ -261,10 +260,10 @@ fn the_member_that_a_majority_speaks_against_is_called_corrupt() {
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--experimental-corrupt-check-time=1s"], &[]);
     let url = cluster.members[0].client.clone();
     overwrite(&ctl, &url, 3, "value");
-    let id = cluster.members[2].status().expect("a status").id;
+    let id = cluster.members[2].status().expect("member reports status").id;
     cluster.members[2].kill();
     let address = cluster.members[2].peer.replace("http://", "");
-    let listener = TcpListener::bind(address).expect("its port is free now");
+    let listener = TcpListener::bind(address).expect("bind the killed member's peer port");
     std::thread::spawn(move || impostor(&listener));
     wait("the alarm", || etcdctl(&ctl, &url, &["alarm", "list"], "").stdout.contains("alarm:CORRUPT"));
     let alarms = etcdctl(&ctl, &url, &["alarm", "list"], "");

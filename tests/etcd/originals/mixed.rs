@@ -1,4 +1,4 @@
-//! One cluster of Go etcd and Quorate members, from the same flags.
+//! A mixed cluster of Go etcd and Quorate members, started with the same flags.
 
 use crate::support::compare::etcdctl;
 use crate::support::{Cluster, Kind, peer, wait};
@@ -31,14 +31,14 @@ impl Mixed {
     fn lead(&mut self, target: usize) {
         let leader = self.cluster.leader();
         if leader != target {
-            let id = format!("{:x}", self.cluster.members[target].status().expect("a status").id);
+            let id = format!("{:x}", self.cluster.members[target].status().expect("member reports status").id);
             let moved = etcdctl(&self.etcdctl, &self.cluster.members[leader].client, &["move-leader", &id], "");
             assert_eq!(moved.code, Some(0), "{moved}");
         }
         assert_eq!(self.cluster.leader(), target);
     }
 
-    /// Every member has the same keys, values and revisions, by its own account.
+    /// Waits until serializable reads return the same keys, values and revisions on every running member.
     fn assert_agreement(&self) {
         let own_account = |endpoint: &str| {
             let got = etcdctl(&self.etcdctl, endpoint, &["get", "", "--prefix", "--consistency=s", "-w", "json"], "");
@@ -63,16 +63,16 @@ fn go_and_quorate_members_make_one_cluster_and_each_kind_leads() {
         mixed.lead(leader);
         mixed.write_through_each();
         mixed.assert_agreement();
-        // Go asks even this through the log, whoever leads.
+        // Go etcd proposes even this read through the log, whichever implementation leads.
         let users = crate::support::compare::etcdctl(&mixed.etcdctl, &mixed.cluster.members[0].client, &["user", "list"], "");
         assert_eq!((users.code, users.stdout.as_str()), (Some(0), ""), "{users}");
     }
 
-    // The leader dies, whatever its kind; the others go on; it comes back and catches up.
+    // Kill a leader of each kind. The survivors keep serving, and the restarted member catches up.
     for victim in [0, 1] {
         mixed.lead(victim);
         mixed.cluster.members[victim].kill();
-        wait("a survivor to take a write", || put(&mixed.etcdctl, &mixed.cluster, victim));
+        wait("a survivor to accept a write", || put(&mixed.etcdctl, &mixed.cluster, victim));
         mixed.write_through_each();
         mixed.cluster.members[victim].spawn();
         mixed.cluster.wait_healthy();
@@ -80,13 +80,13 @@ fn go_and_quorate_members_make_one_cluster_and_each_kind_leads() {
         mixed.assert_agreement();
     }
 
-    // All of them, at once.
+    // Restart the whole cluster.
     mixed.cluster.kill_all();
     mixed.cluster.respawn_all();
     mixed.write_through_each();
     mixed.assert_agreement();
 
-    // Members are listed alike by both kinds.
+    // Both implementations return the same member list.
     let lists: Vec<String> = mixed
         .cluster
         .members

@@ -1,4 +1,4 @@
-//! Users and roles in a cluster of Go etcd and Quorate members: whoever is asked, all know the same, and judge alike.
+//! In a mixed cluster, Go etcd and Quorate members must agree on users, roles and authorization decisions.
 
 use crate::support::compare::{Printed, etcdctl};
 use crate::support::{Cluster, Kind, Member, peer, wait};
@@ -22,10 +22,9 @@ impl Access {
         printed.stdout
     }
 
-    /// The checksum of the history here.
     fn hash(&self, member: &Member) -> Value {
         let output = self.tell(member, "--user=root:root endpoint hashkv -w json");
-        let answer: Value = serde_json::from_str(&output).expect("JSON");
+        let answer: Value = serde_json::from_str(&output).expect("valid JSON");
         answer[0]["HashKV"]["hash"].clone()
     }
 }
@@ -33,7 +32,7 @@ impl Access {
 #[test]
 fn members_of_both_kinds_know_the_same_users_and_judge_alike() {
     let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
-    // As many of each kind, so that either has to agree with the other.
+    // Mix both implementations, so that each must agree with the other.
     let cluster = Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Go], &["--bcrypt-cost=4"], &[]);
     let mut access = Access { cluster, etcdctl };
     let lines = [
@@ -57,7 +56,7 @@ fn members_of_both_kinds_know_the_same_users_and_judge_alike() {
                 assert_ne!(access.ask(member, &alice(line)).code, Some(0), "{line}");
             }
             assert!(access.ask(member, "put own/x x").stderr.contains("user name is empty"));
-            // One client that goes from member to member with one token.
+            // A client that uses one token across all members.
             let all = access.cluster.endpoints().join(",");
             access.tell(member, &alice(&format!("--endpoints={all} get own/0")));
         }
@@ -65,35 +64,35 @@ fn members_of_both_kinds_know_the_same_users_and_judge_alike() {
     judge(&access, "alice");
     nobody_does_through_others_what_he_may_not(&access);
     ranges_that_end_before_they_begin_are_judged_alike(&access);
-    // A token that one kind gave is good at the other: our client logs in once, Go's members answer, and the other way round.
+    // A token issued by either implementation is valid on the other.
     for number in [0, 1] {
         let (gives, takes) = (&access.cluster.members[number], &access.cluster.members[1 - number]);
         let token = token(gives, "alice");
         let answer = ask_with(takes, &token);
-        assert_eq!(answer, Ok(1), "a token of {:?} at {:?}", gives.kind, takes.kind);
+        assert_eq!(answer, Ok(1), "token issued by {:?}, used on {:?}", gives.kind, takes.kind);
     }
 
     for member in &access.cluster.members {
         access.tell(member, "--user=root:root role grant-permission owner read shared");
         access.tell(member, "--user=root:root role revoke-permission owner shared");
     }
-    // Who was away, or starts anew, judges as the others.
+    // A member that missed changes while down enforces the same permissions after restarting.
     access.cluster.members[1].kill();
     let away = "--user=root:root --new-user-password=new user add carol";
-    wait("a change without it", || access.ask(&access.cluster.members[0], away).code == Some(0));
+    wait("a user to be added while a member is down", || access.ask(&access.cluster.members[0], away).code == Some(0));
     access.cluster.respawn_all();
     judge(&access, "alice");
     for member in &access.cluster.members {
         assert_eq!(access.tell(member, "--user=root:root user list"), "alice\nbob\ncarol\nroot\n");
     }
-    wait("the same history everywhere", || {
+    wait("matching KV hashes", || {
         let hashes: Vec<Value> = access.cluster.members.iter().map(|member| access.hash(member)).collect();
         hashes.iter().all(|hash| *hash == hashes[0])
     });
-    // Ours prints what Go's client prints.
+    // Quorate's client prints the same output as etcdctl.
     let ours = |line: &str| {
         let words = ["--user=root:root", "--endpoints", &access.cluster.members[1].client];
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(line.split(' ')).args(words).output().expect("it runs");
+        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(line.split(' ')).args(words).output().expect("run quorate");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     for line in ["user list", "user get alice", "user get alice --detail", "role get owner", "role list", "auth status"] {
@@ -104,12 +103,13 @@ fn members_of_both_kinds_know_the_same_users_and_judge_alike() {
 }
 
 fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
+    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime")
 }
 
-/// Go's members leave out the reads of a transaction before they judge it, and judge nothing while an alarm is raised.
+/// Go members strip a transaction's reads before checking permissions, and skip the checks while an alarm is active. Neither may
+/// be exploitable through a Quorate member.
 fn nobody_does_through_others_what_he_may_not(access: &Access) {
-    let [go, ours, _] = &access.cluster.members[..] else { panic!("three members") };
+    let [go, ours, _] = &access.cluster.members[..] else { panic!("expected three members") };
     for line in ["role add writer", "role grant-permission writer write log", "user add bob:bob", "user grant-role bob writer"] {
         access.tell(go, &format!("--user=root:root {line}"));
     }
@@ -120,7 +120,7 @@ fn nobody_does_through_others_what_he_may_not(access: &Access) {
         let body = format!(r#"{{"action":"{action}","memberID":"7","alarm":"NOSPACE"}}"#);
         let token = format!("Authorization: {}", token(ours, "root"));
         let url = format!("{}/v3/maintenance/alarm", ours.client);
-        let output = Command::new("curl").args(["-s", "-m", "20", "-H", &token, "-d", &body, &url]).output().expect("curl runs");
+        let output = Command::new("curl").args(["-s", "-m", "20", "-H", &token, "-d", &body, &url]).output().expect("run curl");
         assert!(String::from_utf8_lossy(&output.stdout).contains("NOSPACE"), "{output:?}");
     };
     alarm("ACTIVATE");
@@ -139,9 +139,9 @@ fn nobody_does_through_others_what_he_may_not(access: &Access) {
     }
 }
 
-/// They hold no key, but what else is in the transaction is carried out or not.
+/// An inverted range matches no keys, but its permission check decides whether the rest of the transaction is applied.
 fn ranges_that_end_before_they_begin_are_judged_alike(access: &Access) {
-    let [go, ..] = &access.cluster.members[..] else { panic!("three members") };
+    let [go, ..] = &access.cluster.members[..] else { panic!("expected three members") };
     access.tell(go, "--user=root:root role add parts");
     for part in ["a b", "c d", "e f"] {
         access.tell(go, &format!("--user=root:root role grant-permission parts readwrite {part}"));
@@ -162,23 +162,23 @@ fn ranges_that_end_before_they_begin_are_judged_alike(access: &Access) {
     }
 }
 
-/// What a member gives to a user whose password is his name.
+/// Returns an auth token for a user whose password equals the user name.
 fn token(member: &Member, user: &str) -> String {
     use etcd_wire::pb::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
     runtime().block_on(async {
         let mut client = AuthClient::new(crate::support::watching::connect(member).await);
         let request = AuthenticateRequest { name: user.into(), password: user.into() };
-        client.authenticate(request).await.expect("a token").into_inner().token
+        client.authenticate(request).await.expect("authenticate").into_inner().token
     })
 }
 
-/// How many keys she finds at another.
+/// Reads `own/0` with `token` and returns the key count.
 fn ask_with(member: &Member, token: &str) -> Result<i64, String> {
     use etcd_wire::pb::etcdserverpb::{RangeRequest, kv_client::KvClient};
     runtime().block_on(async {
         let mut client = KvClient::new(crate::support::watching::connect(member).await);
         let mut request = tonic::Request::new(RangeRequest { key: "own/0".into(), ..RangeRequest::default() });
-        request.metadata_mut().insert("token", token.parse().expect("text"));
+        request.metadata_mut().insert("token", token.parse().expect("ASCII token"));
         client.range(request).await.map(|answer| answer.into_inner().count).map_err(|status| status.message().to_owned())
     })
 }

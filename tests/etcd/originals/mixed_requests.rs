@@ -1,4 +1,4 @@
-//! Whatever clients ask of a Quorate member, Go's members make the same of it.
+//! Go members must apply every request proposed by a Quorate member with the same result.
 
 use crate::support::dice::{Dice, ops};
 use crate::support::watching::{connect, put};
@@ -16,7 +16,7 @@ use etcd_wire::pb::etcdserverpb::{
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-/// A client of the one Quorate member beside Go's.
+/// gRPC clients connected to one member.
 struct Asker {
     kv: KvClient<Channel>,
     leases: LeaseClient<Channel>,
@@ -43,7 +43,7 @@ impl Asker {
 
     async fn alarm(&mut self, action: AlarmAction, alarm: AlarmType) {
         let request = AlarmRequest { action: action.into(), member_id: 7, alarm: alarm.into() };
-        self.maintenance.alarm(request).await.expect("an alarm");
+        self.maintenance.alarm(request).await.expect("alarm request succeeds");
     }
 }
 
@@ -59,7 +59,7 @@ fn within(success: Vec<Op>) -> Op {
     Op::RequestTxn(TxnRequest { success: ops(success), ..TxnRequest::default() })
 }
 
-/// Whether all members hold the same history. Go's may be a moment behind.
+/// Asserts that all members converge on the same history. Go members may lag briefly.
 async fn assert_alike(cluster: &Cluster, after: &str) {
     let mut clients = Vec::new();
     for member in &cluster.members {
@@ -69,19 +69,19 @@ async fn assert_alike(cluster: &Cluster, after: &str) {
     for _ in 0..100 {
         told.clear();
         for client in &mut clients {
-            let answer = client.hash_kv(HashKvRequest { revision: 0 }).await.expect("a checksum").into_inner();
-            told.push((answer.header.expect("a header").revision, answer.compact_revision, answer.hash));
+            let answer = client.hash_kv(HashKvRequest { revision: 0 }).await.expect("HashKV succeeds").into_inner();
+            told.push((answer.header.expect("response has a header").revision, answer.compact_revision, answer.hash));
         }
         if told.iter().all(|one| *one == told[0]) {
             return;
         }
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
-    panic!("members differ after {after}; revision, compaction and checksum of each: {told:?}");
+    panic!("members diverged after {after}; (revision, compact revision, hash): {told:?}");
 }
 
 fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
+    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime")
 }
 
 #[test]
@@ -93,22 +93,22 @@ fn a_transaction_that_reads_what_cannot_be_read_writes_nowhere() {
     runtime().block_on(async {
         let mut asker = Asker::of(&cluster.members[0]).await;
         for value in 0..8 {
-            put(&mut asker.kv, "key", vec![value]).await.expect("a put");
+            put(&mut asker.kv, "key", vec![value]).await.expect("put succeeds");
         }
-        asker.compact(5).await.expect("a compaction");
+        asker.compact(5).await.expect("compaction succeeds");
         for (revision, text) in [(2, "has been compacted"), (99, "is a future revision"), (-7, "has been compacted")] {
-            let refused = asker.txn(vec![put_op("written"), read_at(revision)]).await.expect_err("nothing to read there");
+            let refused = asker.txn(vec![put_op("written"), read_at(revision)]).await.expect_err("revision is out of range");
             assert_eq!(refused.code(), Code::OutOfRange, "{refused}");
             assert!(refused.message().contains(text), "{refused}");
             assert_alike(&cluster, &format!("a read at revision {revision}")).await;
         }
-        // What can be read is, and the client sees nothing of how it went into the log.
-        let done = asker.txn(vec![put_op("written"), read_at(6), within(vec![put_op("deeper")])]).await.expect("it can be read");
+        // An available revision is readable, and the response does not expose how the transaction was logged.
+        let done = asker.txn(vec![put_op("written"), read_at(6), within(vec![put_op("deeper")])]).await.expect("transaction succeeds");
         assert!(done.succeeded && done.header.as_ref().is_some_and(|header| header.revision == 10), "{done:?}");
         assert_eq!(done.responses.len(), 3);
         let Some(Response::ResponseRange(read)) = &done.responses[1].response else { panic!("{done:?}") };
         assert_eq!(read.kvs[0].value[..], [4]);
-        assert_alike(&cluster, "a read of the past").await;
+        assert_alike(&cluster, "a historical read").await;
     });
 }
 
@@ -120,14 +120,14 @@ fn without_space_a_put_within_a_nested_transaction_is_done_nowhere() {
     let cluster = Cluster::start(&[Kind::Quorate, Kind::Go, Kind::Go]);
     runtime().block_on(async {
         let mut asker = Asker::of(&cluster.members[0]).await;
-        put(&mut asker.kv, "key", vec![1]).await.expect("a put");
+        put(&mut asker.kv, "key", vec![1]).await.expect("put succeeds");
         asker.alarm(AlarmAction::Activate, AlarmType::Nospace).await;
-        let refused = asker.txn(vec![within(vec![put_op("nested")])]).await.expect_err("no space");
+        let refused = asker.txn(vec![within(vec![put_op("nested")])]).await.expect_err("NOSPACE rejects puts");
         assert!(refused.message().contains("database space exceeded"), "{refused}");
-        assert_alike(&cluster, "a nested put without space").await;
+        assert_alike(&cluster, "a nested put under NOSPACE").await;
         let delete = Op::RequestDeleteRange(DeleteRangeRequest { key: "key".into(), ..DeleteRangeRequest::default() });
-        asker.txn(vec![within(vec![delete])]).await.expect("deleting goes on");
-        assert_alike(&cluster, "a nested delete without space").await;
+        asker.txn(vec![within(vec![delete])]).await.expect("NOSPACE allows deletes");
+        assert_alike(&cluster, "a nested delete under NOSPACE").await;
     });
 }
 
@@ -142,9 +142,9 @@ fn members_of_both_kinds_read_a_transaction_of_any_depth() {
         for (member, levels) in [(0, vec![45, 46, 47, 48]), (1, vec![45, 49, 60, 120])] {
             let mut asker = Asker::of(&cluster.members[member]).await;
             for levels in levels {
-                // The answer is as deep, and may be too deep for this client; what counts is what the members make of it.
+                // The response may exceed this client's recursion limit. Only the members' state matters.
                 let _ = asker.txn(vec![deep(levels)]).await;
-                put(&mut asker.kv, "key", vec![1]).await.expect("members that go on");
+                put(&mut asker.kv, "key", vec![1]).await.expect("cluster still serves");
                 assert_alike(&cluster, &format!("{levels} levels through member {member}")).await;
             }
         }
@@ -165,18 +165,18 @@ fn what_clients_ask_of_quorate_goes_alike_with_go() {
         for step in 0..1500 {
             let (what, outcome) = match dice.roll(40) {
                 0 => {
-                    // Not at 0: the checksum of that compaction would be Go's answer to who asks for the newest.
+                    // Avoid revision 0: Go etcd would then return that compaction's hash for a request for the latest revision.
                     let at = (revision - dice.roll(12) as i64).max(1);
                     (format!("a compaction at {at}"), asker.compact(at).await)
                 }
                 1 => {
                     let (id, ttl) = (1 + dice.roll(4) as i64, 600);
                     let granted = asker.leases.lease_grant(LeaseGrantRequest { id, ttl }).await;
-                    (format!("lease {id}"), granted.map(drop))
+                    (format!("granting lease {id}"), granted.map(drop))
                 }
                 2 => {
                     let id = 1 + dice.roll(4) as i64;
-                    (format!("the end of lease {id}"), asker.leases.lease_revoke(LeaseRevokeRequest { id }).await.map(drop))
+                    (format!("revoking lease {id}"), asker.leases.lease_revoke(LeaseRevokeRequest { id }).await.map(drop))
                 }
                 3 => {
                     let alarm = if dice.roll(4) == 0 { AlarmType::Corrupt } else { AlarmType::Nospace };
@@ -187,20 +187,20 @@ fn what_clients_ask_of_quorate_goes_alike_with_go() {
                     for alarm in [AlarmType::Corrupt, AlarmType::Nospace] {
                         asker.alarm(AlarmAction::Deactivate, alarm).await;
                     }
-                    ("no alarm".to_owned(), Ok(()))
+                    ("disarming alarms".to_owned(), Ok(()))
                 }
                 _ => {
                     let txn = dice.txn(2, revision);
                     let answer = asker.kv.txn(txn.clone()).await;
                     if let Ok(answer) = &answer {
-                        revision = answer.get_ref().header.as_ref().expect("a header").revision;
+                        revision = answer.get_ref().header.as_ref().expect("response has a header").revision;
                     }
                     (format!("{txn:?}"), answer.map(drop))
                 }
             };
             match &outcome {
                 Ok(()) => done += 1,
-                Err(status) if [Code::Unavailable, Code::Internal].contains(&status.code()) => panic!("{status} to {what}"),
+                Err(status) if [Code::Unavailable, Code::Internal].contains(&status.code()) => panic!("{what} failed: {status}"),
                 Err(_) => refused += 1,
             }
             if step % 25 == 0 {
@@ -208,8 +208,8 @@ fn what_clients_ask_of_quorate_goes_alike_with_go() {
             }
         }
         assert_alike(&cluster, &format!("all steps of seed {seed}")).await;
-        println!("{done} requests were done, {refused} refused, up to revision {revision}");
+        println!("{done} requests succeeded, {refused} were rejected; final revision {revision}");
         assert!(done > 500 && refused > 100);
     });
-    wait("everybody to be there still", || cluster.members.iter().all(|member| member.status().is_some()));
+    wait("all members to respond", || cluster.members.iter().all(|member| member.status().is_some()));
 }

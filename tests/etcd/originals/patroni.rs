@@ -1,4 +1,5 @@
-//! Patroni keeps in etcd which PostgreSQL is the primary, over the JSON gateway. Here etcd is Quorate, with TLS and a password.
+//! Runs Patroni against Quorate with TLS and password authentication. Patroni records the PostgreSQL primary through etcd's JSON
+//! gateway.
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
 use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, said, wait};
@@ -9,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// PostgreSQL does not run as root.
+/// uid and gid of `nobody`, because PostgreSQL cannot run as root.
 const NOBODY: u32 = 65534;
 
-/// What every node runs, and where.
+/// Paths and settings shared by all nodes.
 struct Site {
     patroni: PathBuf,
     postgresql: PathBuf,
@@ -20,7 +21,7 @@ struct Site {
     folder: tempfile::TempDir,
 }
 
-/// A Patroni and its PostgreSQL. Both end with the value.
+/// A Patroni process and its PostgreSQL server. Both are killed on drop.
 struct Node<'a> {
     site: &'a Site,
     folder: PathBuf,
@@ -35,14 +36,14 @@ impl Site {
     }
 
     fn libraries(&self) -> PathBuf {
-        let all = fs::read_dir(self.postgresql.join("usr/lib")).expect("a folder").flatten();
-        all.map(|entry| entry.path()).find(|path| path.join("libpq.so.5").exists()).expect("PostgreSQL has libraries")
+        let all = fs::read_dir(self.postgresql.join("usr/lib")).expect("list directory").flatten();
+        all.map(|entry| entry.path()).find(|path| path.join("libpq.so.5").exists()).expect("libpq is installed")
     }
 
-    /// Starts a node that trusts this authority and logs in with this password.
+    /// Starts a node that trusts `ca_file` and authenticates with `password`.
     fn start(&self, name: &str, authority: &Path, password: &str) -> Node<'_> {
         let folder = self.folder.path().join(name);
-        fs::create_dir(&folder).expect("a folder");
+        fs::create_dir(&folder).expect("create directory");
         let ports = free_ports(2);
         let (api, port) = (format!("127.0.0.1:{}", ports[0]), ports[1]);
         let settings = format!(
@@ -69,14 +70,14 @@ impl Site {
             pgpass = folder.join("pgpass"),
         );
         let file = folder.join("patroni.yml");
-        fs::write(&file, settings).expect("a file");
-        let log = fs::File::create(folder.join("log")).expect("a file");
+        fs::write(&file, settings).expect("write config file");
+        let log = fs::File::create(folder.join("log")).expect("create log file");
         let mut command = Command::new("python3");
         if geteuid().is_root() {
-            std::os::unix::fs::chown(&folder, Some(NOBODY), Some(NOBODY)).expect("root may");
+            std::os::unix::fs::chown(&folder, Some(NOBODY), Some(NOBODY)).expect("chown directory");
             command = Command::new("setpriv");
             command.args([&format!("--reuid={NOBODY}"), &format!("--regid={NOBODY}"), "--clear-groups"]);
-            // The programs may lie where only root can read.
+            // The binaries may be in a directory that only root can read.
             command.args(["--inh-caps=+dac_override", "--ambient-caps=+dac_override", "python3"]);
         }
         let patroni = command
@@ -85,11 +86,11 @@ impl Site {
             .env("PYTHONPATH", &self.patroni)
             .env("LD_LIBRARY_PATH", self.libraries())
             .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle"))
+            .stdout(log.try_clone().expect("clone log handle"))
             .stderr(log)
             .process_group(0)
             .spawn()
-            .expect("Patroni starts");
+            .expect("spawn Patroni");
         Node { site: self, folder, api: format!("http://{api}"), port, patroni: Some(patroni) }
     }
 }
@@ -103,22 +104,22 @@ impl Node<'_> {
         fs::read_to_string(self.folder.join("log")).unwrap_or_default()
     }
 
-    /// What a statement brings, or nothing.
+    /// Returns the statement's output, which is empty on failure.
     fn sql(&self, statement: &str) -> String {
         let output = Command::new(self.site.programs().join("psql"))
             .args(["-h", "127.0.0.1", "-U", "postgres", "-p", &self.port.to_string(), "-Atc", statement])
             .env("LD_LIBRARY_PATH", self.site.libraries())
             .output()
-            .expect("psql runs");
+            .expect("run psql");
         String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
     }
 
-    /// Ends both at once.
+    /// Kills Patroni and PostgreSQL.
     fn kill(&mut self) {
         let Some(mut patroni) = self.patroni.take() else { return };
         let _ = kill_process_group(Pid::from_child(&patroni), Signal::KILL);
         let _ = patroni.wait();
-        // To PostgreSQL this is a crash, but it leaves no shared memory behind.
+        // PostgreSQL treats SIGQUIT as a crash, but still releases its shared memory.
         let file = self.folder.join("data/postmaster.pid");
         let postmaster = fs::read_to_string(&file).ok().and_then(|told| Pid::from_raw(told.lines().next()?.parse().ok()?));
         if let Some(postmaster) = postmaster {
@@ -137,7 +138,7 @@ impl Drop for Node<'_> {
         if std::thread::panicking() {
             let log = self.log();
             let lines: Vec<&str> = log.lines().collect();
-            eprintln!("--- the end of {}\n{}", self.folder.display(), lines[lines.len().saturating_sub(30)..].join("\n"));
+            eprintln!("--- log tail of {}\n{}", self.folder.display(), lines[lines.len().saturating_sub(30)..].join("\n"));
         }
     }
 }
@@ -153,7 +154,7 @@ fn patroni_makes_another_postgresql_the_primary_when_the_first_dies() {
     let addresses = Addresses::plain(format!("https://{etcd}"), format!("http://127.0.0.1:{}", ports[1]));
     let flags = [("cert-file", "member.crt"), ("key-file", "member.key")];
     let mut flags: Vec<String> = flags.iter().map(|(flag, name)| format!("--{flag}={}", pki.path(name).display())).collect();
-    // Patroni's patience is short, and the machine may be busy.
+    // Patroni's timeouts are short, and the machine may be busy.
     flags.push("--bcrypt-cost=4".to_owned());
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &flags, &[]);
@@ -161,7 +162,7 @@ fn patroni_makes_another_postgresql_the_primary_when_the_first_dies() {
     let quorate = |line: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
         command.args(line.split(' ')).env("ETCDCTL_ENDPOINTS", &cluster.members[0].client).env("ETCDCTL_CACERT", &authority);
-        command.output().expect("the binary runs")
+        command.output().expect("run quorate")
     };
     wait("the member to serve", || quorate("status").status.success());
     for line in [
@@ -177,28 +178,29 @@ fn patroni_makes_another_postgresql_the_primary_when_the_first_dies() {
         assert!(output.status.success(), "{line}: {}", said(&output));
     }
 
-    let site = Site { patroni, postgresql, etcd, folder: tempfile::tempdir().expect("a temporary folder") };
+    let site = Site { patroni, postgresql, etcd, folder: tempfile::tempdir().expect("create temp dir") };
     let mut nodes = ["one", "two"].map(|name| site.start(name, &authority, "elephant"));
     wait("a primary", || nodes.iter().any(Node::is_primary));
-    let first = nodes.iter().position(Node::is_primary).expect("waited for it");
+    let first = nodes.iter().position(Node::is_primary).expect("a primary exists");
     let second = 1 - first;
     nodes[first].sql("create table fruit as select 'apple'");
-    wait("the other to follow", || nodes[second].sql("table fruit") == "apple");
+    wait("the replica to catch up", || nodes[second].sql("table fruit") == "apple");
     assert!(!nodes[second].is_primary());
     nodes[first].kill();
 
-    // Meanwhile others try, who may not.
+    // During the failover, start one node with a wrong password and one with a wrong CA.
     let stranger = site.start("stranger", &authority, "mouse");
     let misled = site.start("misled", &foreign.path("ca.crt"), "elephant");
-    wait("the wrong password to be refused", || stranger.log().contains("authentication failed, invalid user ID or password"));
-    wait("the certificate to be refused", || misled.log().contains("certificate verify failed"));
-    wait("the member to log that", || cluster.members[0].log_contains(&["rejected connection on client endpoint"]));
+    wait("the wrong password to be rejected", || stranger.log().contains("authentication failed, invalid user ID or password"));
+    wait("the certificate to be rejected", || misled.log().contains("certificate verify failed"));
+    wait("the member to log the failed handshake", || cluster.members[0].log_contains(&["rejected connection on client endpoint"]));
 
-    wait("the other to take over", || {
+    wait("the replica to be promoted", || {
         nodes[second].is_primary() && nodes[second].sql("insert into fruit values ('pear')") == "INSERT 0 1"
     });
     assert_eq!(nodes[second].sql("table fruit"), "apple\npear");
-    // Who loses a race begins his watch anew. One that the member ends would begin anew all the time.
+    // Patroni restarts its watch after losing a race, so allow a few failures. A watch that the member canceled would restart
+    // constantly.
     let log = nodes[second].log();
     assert!(log.matches("watchprefix failed").count() < 5 && !log.contains("Watch request canceled"), "{log}");
 }

@@ -1,4 +1,4 @@
-//! Requests of every kind by users of any rights: nobody gets what the rules do not give, and everybody else what Go etcd gives.
+//! Random requests from users with random permissions. Unauthorized requests must be denied, and all others must match Go etcd.
 
 use crate::support::dice::Dice;
 use crate::support::watching::connect;
@@ -26,10 +26,10 @@ use tonic::{Request, Response, Status};
 const USERS: [&str; 4] = ["alice", "bob", "carol", "dave"];
 const LEASES: [i64; 3] = [1, 2, 3];
 
-/// From a key to before another; to the end, if there is none.
+/// A half-open key range. `None` means unbounded.
 type Span = (Vec<u8>, Option<Vec<u8>>);
 
-/// The keys of a request that gives one, or a range; `None` if it holds no key.
+/// Converts a request's `key` and `range_end` to a span. Returns `None` for an empty range.
 fn span(key: &[u8], end: &[u8]) -> Option<Span> {
     let end = match end {
         b"" => Some([key, b"\0"].concat()),
@@ -44,12 +44,13 @@ fn holds((from, to): &Span, key: &[u8]) -> bool {
     &from[..] <= key && to.as_ref().is_none_or(|to| key < &to[..])
 }
 
-/// What a user may do.
+/// The permissions granted to one user.
 #[derive(Clone, Debug, Default)]
 struct Rights(Vec<(Type, Span)>);
 
 impl Rights {
-    /// Whether all of these keys are within what is granted. If not, the first that is missing is their first, or the end of something granted.
+    /// Whether the grants cover all of `wanted`. The first uncovered key can only be the start of `wanted` or the end of a grant,
+    /// so only those are checked.
     fn cover(&self, kind: Type, wanted: &Span) -> bool {
         let granted = || self.0.iter().filter(|(given, _)| [kind, Type::Readwrite].contains(given)).map(|(_, span)| span);
         let ends = granted().filter_map(|(_, to)| to.as_deref()).filter(|end| holds(wanted, end));
@@ -57,7 +58,7 @@ impl Rights {
     }
 }
 
-/// What a transaction needs. `None`: one of its ranges ends before it begins, and is judged by rules of its own.
+/// Returns the permissions that `txn` requires, or `None` if it has an inverted range, to which special rules apply.
 fn needs(txn: &TxnRequest, attached: &BTreeMap<i64, Vec<Vec<u8>>>, strict: bool) -> Option<Vec<(Type, Span)>> {
     let mut needs = Vec::new();
     for compare in &txn.compare {
@@ -71,7 +72,7 @@ fn needs(txn: &TxnRequest, attached: &BTreeMap<i64, Vec<Vec<u8>>>, strict: bool)
                 if strict && put.prev_kv {
                     needs.push((Type::Read, span(&put.key, b"")?));
                 }
-                // Who hangs a key on a lease can end the others that hang there.
+                // Attaching a key to a lease requires write permission on the lease's other keys.
                 let others = attached.get(&put.lease).into_iter().flatten().filter(|_| strict);
                 needs.extend(others.filter_map(|key| Some((Type::Write, span(key, b"")?))));
             }
@@ -98,7 +99,7 @@ impl Side {
     fn by<T>(&self, user: &str, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(token) = self.tokens.get(user) {
-            request.metadata_mut().insert("token", token.parse().expect("text"));
+            request.metadata_mut().insert("token", token.parse().expect("ASCII token"));
         }
         request
     }
@@ -114,36 +115,36 @@ impl Side {
     async fn begin(&mut self) {
         for name in ["root"].into_iter().chain(USERS) {
             let user = AuthUserAddRequest { name: name.into(), password: name.into(), ..AuthUserAddRequest::default() };
-            self.auth().user_add(user).await.expect("a user");
-            self.auth().role_add(AuthRoleAddRequest { name: name.into() }).await.expect("a role");
+            self.auth().user_add(user).await.expect("add user");
+            self.auth().role_add(AuthRoleAddRequest { name: name.into() }).await.expect("add role");
             let grant = AuthUserGrantRoleRequest { user: name.into(), role: name.into() };
-            self.auth().user_grant_role(grant).await.expect("his role");
+            self.auth().user_grant_role(grant).await.expect("grant role");
         }
-        self.auth().auth_enable(AuthEnableRequest {}).await.expect("rights");
+        self.auth().auth_enable(AuthEnableRequest {}).await.expect("enable auth");
         self.log_in().await;
     }
 
     async fn log_in(&mut self) {
         for name in ["root"].into_iter().chain(USERS) {
             let request = AuthenticateRequest { name: name.into(), password: name.into() };
-            let answer = self.auth().authenticate(request).await.expect("a token");
+            let answer = self.auth().authenticate(request).await.expect("authenticate");
             self.tokens.insert(name, answer.into_inner().token);
         }
     }
 
-    /// Gives a user these rights and no others.
+    /// Replaces all of a user's permissions.
     async fn give(&mut self, user: &str, rights: &[Permission]) {
         let role = user.to_owned();
         let gone = self.by("root", AuthRoleDeleteRequest { role: role.clone() });
-        self.auth().role_delete(gone).await.expect("a role");
+        self.auth().role_delete(gone).await.expect("delete role");
         let new = self.by("root", AuthRoleAddRequest { name: role.clone() });
-        self.auth().role_add(new).await.expect("a role");
+        self.auth().role_add(new).await.expect("add role");
         for right in rights {
             let grant = AuthRoleGrantPermissionRequest { name: role.clone(), perm: Some(right.clone()) };
-            self.auth().role_grant_permission(self.by("root", grant)).await.expect("a right");
+            self.auth().role_grant_permission(self.by("root", grant)).await.expect("grant permission");
         }
         let grant = self.by("root", AuthUserGrantRoleRequest { user: role.clone(), role });
-        self.auth().user_grant_role(grant).await.expect("his role");
+        self.auth().user_grant_role(grant).await.expect("grant role");
         self.log_in().await;
     }
 
@@ -151,7 +152,7 @@ impl Side {
         let mut attached = BTreeMap::new();
         for id in LEASES {
             let asked = self.by("root", LeaseTimeToLiveRequest { id, keys: true });
-            let answer = self.leases().lease_time_to_live(asked).await.expect("an answer").into_inner();
+            let answer = self.leases().lease_time_to_live(asked).await.expect("list lease keys").into_inner();
             attached.insert(id, answer.keys.iter().map(|key| key.to_vec()).collect());
         }
         attached
@@ -162,12 +163,12 @@ impl Side {
             WatchCreateRequest { key: key.to_vec().into(), range_end: end.to_vec().into(), ..WatchCreateRequest::default() };
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let stream = self.by(user, iter([create]).chain(pending()));
-        let mut answers = WatchClient::new(self.channel.clone()).watch(stream).await.expect("a stream").into_inner();
-        let answer = answers.message().await.expect("an answer").expect("an answer");
+        let mut answers = WatchClient::new(self.channel.clone()).watch(stream).await.expect("open watch stream").into_inner();
+        let answer = answers.message().await.expect("receive watch response").expect("stream is open");
         format!("canceled: {}, {}", answer.canceled, answer.cancel_reason)
     }
 
-    /// One request, and what was said to it.
+    /// Executes `action` as `user` and formats the result.
     async fn ask(&self, user: &str, what: &What) -> String {
         match what {
             What::Txn(txn) => said(KvClient::new(self.channel.clone()).txn(self.by(user, txn.clone())).await),
@@ -189,15 +190,13 @@ impl Side {
 enum What {
     Txn(TxnRequest),
     Watch(Vec<u8>, Vec<u8>),
-    /// Ends a lease.
     Revoke(i64),
-    /// Lists the keys of a lease.
     Keys(i64),
 }
 
-/// What was answered, but for what is the cluster's own.
+/// Formats a result without the cluster-specific header fields.
 fn said<T: Debug>(answer: Result<Response<T>, Status>) -> String {
-    let own = Regex::new(r"(cluster_id|member_id|raft_term): \d+").expect("a pattern");
+    let own = Regex::new(r"(cluster_id|member_id|raft_term): \d+").expect("valid regex");
     match answer {
         Ok(answer) => own.replace_all(&format!("{:?}", answer.into_inner()), "").into_owned(),
         Err(status) => format!("{:?}: {}", status.code(), status.message()),
@@ -212,7 +211,7 @@ fn nobody_gets_more_than_his_rights_and_all_else_is_as_with_go() {
     let seed = u64::from(count("QUORATE_RIGHTS_SEED", 0x5eed));
     let mut dice = Dice(seed);
     let clusters = [Kind::Go, Kind::Quorate].map(|kind| Cluster::start_with(&[kind], &["--bcrypt-cost=4"], &[]));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     let (mut allowed, mut refused, mut only_ours) = (0, 0, 0);
     runtime.block_on(async {
         let mut sides = Vec::new();
@@ -226,7 +225,7 @@ fn nobody_gets_more_than_his_rights_and_all_else_is_as_with_go() {
         for step in 0..count("QUORATE_RIGHTS_STEPS", 400) {
             let user = if step < 4 { USERS[step as usize] } else { USERS[dice.roll(4) as usize] };
             if step < 4 || dice.roll(50) == 0 {
-                // No two begin with the same key: which of them a later one replaces depends on the version of Go etcd.
+                // Keep start keys unique: which duplicate a later grant replaces depends on the Go etcd version.
                 let mut given: BTreeMap<Vec<u8>, Permission> = BTreeMap::new();
                 for _ in 0..=dice.roll(4) {
                     let (key, range_end) = (dice.key(), dice.end());
@@ -239,12 +238,12 @@ fn nobody_gets_more_than_his_rights_and_all_else_is_as_with_go() {
                 for side in &mut sides {
                     side.give(user, &given).await;
                 }
-                let spans = given.iter().map(|right| (right.perm_type(), span(&right.key, &right.range_end).expect("looked at")));
+                let spans = given.iter().map(|right| (right.perm_type(), span(&right.key, &right.range_end).expect("range is not empty")));
                 rights.insert(user, Rights(spans.collect()));
             }
             for &id in LEASES.iter().filter(|_| leases_may_be_gone) {
                 for side in &sides {
-                    // They are there still, or are again.
+                    // Re-grant the lease. This fails harmlessly if it still exists.
                     let _ = side.leases().lease_grant(side.by("root", LeaseGrantRequest { id, ttl: 6000 })).await;
                 }
             }
@@ -258,10 +257,10 @@ fn nobody_gets_more_than_his_rights_and_all_else_is_as_with_go() {
                 _ => What::Txn(dice.txn(1, 0)),
             };
             leases_may_be_gone = matches!(what, What::Revoke(_));
-            // By today's rules, and by those of Go etcd 3.5.16.
+            // Required permissions under the current rules, and under those of Go etcd 3.5.16.
             let [today, gos] = [true, false].map(|strict| match &what {
                 What::Txn(txn) => needs(txn, &attached, strict),
-                // Go's members look at the first key only of a watch without an end.
+                // Go etcd checks only the start key of an unbounded watch.
                 What::Watch(key, end) if !strict && end == b"\0" => span(key, b"").map(|span| vec![(Type::Read, span)]),
                 What::Watch(key, end) => span(key, end).map(|span| vec![(Type::Read, span)]),
                 What::Revoke(_) => Some(on(id).map(|span| (Type::Write, span)).collect()),
@@ -269,10 +268,10 @@ fn nobody_gets_more_than_his_rights_and_all_else_is_as_with_go() {
             });
             let (Some(today), Some(gos)) = (today, gos) else { continue };
             let may = |needs: &[(Type, Span)]| needs.iter().all(|(kind, span)| rights[user].cover(*kind, span));
-            let context = || format!("step {step} of seed {seed}: {user} with {:?} asks {what:?}", rights[user]);
+            let context = || format!("step {step} of seed {seed}: {user} with {:?} requests {what:?}", rights[user]);
             let ours = sides[1].ask(user, &what).await;
             if ours.contains("duplicate key") {
-                // Go etcd does not see all of them, and goes wrong.
+                // Go etcd misses some duplicate keys and then misbehaves.
                 continue;
             }
             let denied = ours.contains("permission denied");
@@ -285,12 +284,12 @@ fn nobody_gets_more_than_his_rights_and_all_else_is_as_with_go() {
             if denied {
                 refused += 1;
             } else {
-                // Some requests are wrong before anybody's rights are looked at.
+                // Request validation precedes the permission check.
                 assert!(may(&today) || ours.starts_with("InvalidArgument"), "{ours}: {}", context());
                 allowed += 1;
             }
         }
     });
-    println!("{allowed} requests were allowed, {refused} refused, {only_ours} of them by today's rules alone");
+    println!("{allowed} requests allowed, {refused} denied ({only_ours} only under the current rules)");
     assert!(allowed > 30 && refused > 30 && only_ours > 3);
 }

@@ -1,4 +1,4 @@
-//! Prometheus scrapes three members and evaluates etcd's own alert rules; what its dashboard asks for is there.
+//! Prometheus scrapes three members and evaluates etcd's alert rules. Every metric used by etcd's dashboard must exist.
 
 use crate::support::compare::{command, etcdctl};
 use crate::support::{Cluster, Kind, free_ports, peer, wait};
@@ -8,7 +8,7 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// What etcd's mixin asks for: its alert rules, then its dashboard.
+/// Metrics used by the etcd mixin's alert rules, then by its dashboard.
 const ASKED_FOR: [&str; 25] = [
     "etcd_network_peer_sent_failures_total",
     "etcd_server_has_leader",
@@ -37,7 +37,7 @@ const ASKED_FOR: [&str; 25] = [
     "process_open_fds",
 ];
 
-/// A Prometheus that watches a cluster. It ends with the value.
+/// A Prometheus process that scrapes a cluster. Killed on drop.
 struct Prometheus {
     child: Child,
     url: String,
@@ -45,15 +45,15 @@ struct Prometheus {
 }
 
 impl Prometheus {
-    /// With our rules file, but without its patience.
+    /// Starts Prometheus with the shipped alert rules, with each `for` duration reduced to 1 s.
     fn watch(program: &std::path::Path, cluster: &Cluster) -> Prometheus {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let rules = include_str!("../../../docs/prometheus/etcd-alerts.yml");
         let impatient: Vec<&str> =
             rules.lines().map(|line| if line.trim_start().starts_with("for: ") { "        for: 1s" } else { line }).collect();
         let write = |name: &str, text: String| {
             let path = folder.path().join(name);
-            fs::write(&path, text).expect("the temporary folder can be written");
+            fs::write(&path, text).expect("write config file");
             path
         };
         let rules = write("rules.yml", impatient.join("\n"));
@@ -71,18 +71,18 @@ impl Prometheus {
             .arg(format!("--web.listen-address={}", url.replace("http://", "")))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(fs::File::create(folder.path().join("log")).expect("a log file"))
+            .stderr(fs::File::create(folder.path().join("log")).expect("create log file"))
             .spawn()
-            .expect("Prometheus starts");
+            .expect("spawn Prometheus");
         Prometheus { child, url, _folder: folder }
     }
 
-    /// The `data` of an answer of Prometheus's API; `None` while it has none.
+    /// Returns the `data` field of an API response, or `None` if the request fails.
     fn ask(&self, path: &str) -> Option<serde_json::Value> {
         let address = self.url.strip_prefix("http://")?;
         let mut stream = TcpStream::connect(address).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
-        // HTTP/1.0: an answer in one piece.
+        // HTTP/1.0 avoids chunked encoding.
         write!(stream, "GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").ok()?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).ok()?;
@@ -91,7 +91,7 @@ impl Prometheus {
         (answer["status"] == "success").then(|| answer["data"].clone())
     }
 
-    /// How many members tell of this.
+    /// Counts the members that export `metric`.
     fn told_by(&self, metric: &str) -> u64 {
         let query: String = format!("count(count by (instance) ({metric}))").bytes().map(|byte| format!("%{byte:02x}")).collect();
         let told = self.ask(&format!("/api/v1/query?query={query}"));
@@ -102,7 +102,6 @@ impl Prometheus {
         self.ask("/api/v1/rules").and_then(|rules| rules["groups"][0]["rules"].as_array().cloned()).unwrap_or_default()
     }
 
-    /// The alerts that are firing.
     fn firing(&self) -> Vec<String> {
         let rules = self.rules();
         let mut firing: Vec<String> = rules
@@ -135,13 +134,13 @@ fn etcds_alert_rules_see_a_cluster_that_is_well_and_one_that_is_not() {
         assert_eq!(put.stdout, "OK\n", "{put}");
     }
 
-    // Whoever ends a watch has not failed.
+    // A watch canceled by its client must not count as a failed request.
     for member in cluster.members.iter().flat_map(|member| [member; 5]) {
-        let mut watch = command(&ctl, &member.client, &["watch", "key", "--rev=1"]).spawn().expect("etcdctl starts");
+        let mut watch = command(&ctl, &member.client, &["watch", "key", "--rev=1"]).spawn().expect("spawn etcdctl");
         let mut first = [0];
-        watch.stdout.take().expect("piped").read_exact(&mut first).expect("it has begun");
-        watch.kill().expect("a signal");
-        watch.wait().expect("an exit status");
+        watch.stdout.take().expect("piped").read_exact(&mut first).expect("read first event");
+        watch.kill().expect("kill etcdctl");
+        watch.wait().expect("wait for etcdctl");
     }
 
     wait("three members to be scraped", || prometheus.told_by("up == 1") == 3);
@@ -155,17 +154,17 @@ fn etcds_alert_rules_see_a_cluster_that_is_well_and_one_that_is_not() {
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
-    assert_eq!(prometheus.firing(), Vec::<String>::new(), "nothing is wrong");
+    assert_eq!(prometheus.firing(), Vec::<String>::new(), "no alert may fire on a healthy cluster");
 
     let follower = (cluster.leader() + 1) % 3;
     cluster.members[follower].kill();
-    wait("the alert that a member is down", || prometheus.firing().contains(&"etcdMembersDown".to_owned()));
+    wait("etcdMembersDown to fire", || prometheus.firing().contains(&"etcdMembersDown".to_owned()));
     assert!(!prometheus.firing().contains(&"etcdInsufficientMembers".to_owned()), "two of three are a quorum");
 
     let other = (follower + 1) % 3;
     cluster.members[other].kill();
-    wait("the alert that the quorum is lost", || prometheus.firing().contains(&"etcdInsufficientMembers".to_owned()));
-    wait("the alert that nobody leads", || prometheus.firing().contains(&"etcdNoLeader".to_owned()));
+    wait("etcdInsufficientMembers to fire", || prometheus.firing().contains(&"etcdInsufficientMembers".to_owned()));
+    wait("etcdNoLeader to fire", || prometheus.firing().contains(&"etcdNoLeader".to_owned()));
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
     }

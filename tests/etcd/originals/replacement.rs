@@ -1,4 +1,4 @@
-//! A cluster whose members are replaced one at a time, by members of the other kind, while clients write.
+//! Rolling replacement of every member with one of the other implementation, under write load.
 
 use crate::support::compare::etcdctl;
 use crate::support::load::Writer;
@@ -10,37 +10,37 @@ fn running(cluster: &Cluster) -> String {
     running.map(|member| member.client.clone()).collect::<Vec<_>>().join(",")
 }
 
-/// Adds a member of `kind`, waits until it votes, and removes `old`.
+/// Adds a member of `kind`, waits until it is a voter, and removes `old`.
 fn replace(program: &Path, cluster: &mut Cluster, old: usize, kind: Kind, writer: &Writer) {
     let at = running(cluster);
-    let old_id = format!("{:x}", cluster.members[old].status().expect("a status").id);
+    let old_id = format!("{:x}", cluster.members[old].status().expect("member reports status").id);
     let new = cluster.joiner(kind);
     let (name, url) = (cluster.members[new].name.clone(), format!("--peer-urls={}", cluster.members[new].peer));
     let mut said = String::new();
-    wait("the cluster to take another member", || {
+    wait("`member add` to succeed", || {
         let added = etcdctl(program, &at, &["member", "add", &name, &url], "");
         said = added.stdout;
         added.code == Some(0)
     });
-    let initial = said.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("the cluster");
+    let initial = said.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
     cluster.members[new].tell("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
     cluster.members[new].spawn();
     cluster.members[new].wait_healthy();
     let client = cluster.members[new].client.clone();
-    wait("the new member to vote", || etcdctl(program, &client, &["get", "load/000001"], "").stdout.contains("load/000001"));
+    wait("the new member to become a voter", || etcdctl(program, &client, &["get", "load/000001"], "").stdout.contains("load/000001"));
     *writer.endpoints.lock().unwrap() = client.clone();
 
-    // Links have to stand for five seconds before etcd trusts them.
-    wait("the cluster to let the old member go", || {
+    // etcd counts a peer as active only after it has been connected for 5 s.
+    wait("`member remove` to succeed", || {
         etcdctl(program, &client, &["member", "remove", &old_id], "").stdout.contains("removed from cluster")
     });
     wait("the removed member to stop", || cluster.members[old].has_ended());
     *writer.endpoints.lock().unwrap() = running(cluster);
 }
 
-/// All members have the same history, by their own account.
+/// Waits until all members report the same KV hash.
 fn assert_agreement(program: &Path, cluster: &Cluster) {
-    wait("all members to have the same history", || {
+    wait("matching KV hashes", || {
         let hashes = etcdctl(program, &running(cluster), &["endpoint", "hashkv", "--cluster", "-w", "json"], "");
         let hashes: Vec<serde_json::Value> = serde_json::from_str(&hashes.stdout).unwrap_or_default();
         hashes.len() == 3 && hashes.iter().all(|hash| hash["HashKV"]["hash"] == hashes[0]["HashKV"]["hash"])
@@ -52,7 +52,7 @@ fn three_go_members_become_quorate_and_gos_again() {
     let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
     let mut cluster = Cluster::start(&[Kind::Go, Kind::Go, Kind::Go]);
     let lease = etcdctl(&program, &running(&cluster), &["lease", "grant", "600"], "").stdout;
-    let lease = lease.split_whitespace().nth(1).expect("its id").to_owned();
+    let lease = lease.split_whitespace().nth(1).expect("output has a lease id").to_owned();
     etcdctl(&program, &running(&cluster), &["put", "leased", "x", &format!("--lease={lease}")], "");
     let writer = Writer::start(program.clone(), running(&cluster));
     for kind in [Kind::Quorate, Kind::Go] {

@@ -1,4 +1,4 @@
-//! Snapshots go from one to the other: etcdctl saves ours, and Go's members begin with them.
+//! Snapshot compatibility between Quorate and Go etcd, in both directions.
 
 use crate::support::compare::{Printed, etcdctl};
 use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer, said, wait};
@@ -7,11 +7,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// Those flags of a member that `snapshot restore` has, too.
+/// Member flags that `snapshot restore` also accepts.
 const FLAGS: [&str; 5] =
     ["--name=", "--data-dir=", "--initial-cluster=", "--initial-cluster-token=", "--initial-advertise-peer-urls="];
 
-/// Go's programs, if they are here.
 struct Go {
     etcdctl: PathBuf,
     etcdutl: PathBuf,
@@ -30,14 +29,14 @@ impl Go {
     }
 
     fn json(&self, member: &Member, line: &str) -> Value {
-        serde_json::from_str(&self.ctl(member, &format!("{line} -w json"))).expect("JSON")
+        serde_json::from_str(&self.ctl(member, &format!("{line} -w json"))).expect("valid JSON")
     }
 
-    /// All that clients can see, but for what is the cluster's own.
+    /// Returns the keys and leases, without cluster-specific fields.
     fn everything(&self, member: &Member) -> Vec<Value> {
         let mut found = vec![self.json(member, "get --from-key a")["kvs"].clone()];
         let leases = self.json(member, "lease list");
-        // Go's followers have them in any order.
+        // Go followers list leases in arbitrary order.
         let mut ids: Vec<i64> =
             leases["leases"].as_array().into_iter().flatten().filter_map(|lease| lease["id"].as_i64()).collect();
         ids.sort_unstable();
@@ -49,21 +48,20 @@ impl Go {
         found
     }
 
-    /// The checksum of the history up to a revision.
     fn hash(&self, member: &Member) -> Value {
         self.json(member, "endpoint hashkv")[0]["HashKV"]["hash"].clone()
     }
 }
 
 fn run(program: &Path, words: &[&str], more: &[String]) -> Output {
-    let output = Command::new(program).args(words).args(more).output().expect("the program runs");
+    let output = Command::new(program).args(words).args(more).output().expect("run program");
     assert!(output.status.success(), "{words:?}: {}{}", said(&output), String::from_utf8_lossy(&output.stdout));
     output
 }
 
-/// A member that is to begin with a snapshot, at addresses of its own.
+/// Prepares an unstarted single-member cluster on new ports.
 fn successor(kind: Kind) -> Cluster {
-    let [client, peer] = free_ports(2)[..] else { panic!("two ports") };
+    let [client, peer] = free_ports(2)[..] else { panic!("expected two ports") };
     let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
     let addresses = Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer };
     Cluster::assemble(&[kind], &[addresses], &[], &[])
@@ -73,11 +71,11 @@ fn restore_flags(member: &Member) -> Vec<String> {
     member.flags().iter().filter(|flag| FLAGS.iter().any(|name| flag.starts_with(name))).cloned().collect()
 }
 
-/// Keys with a history, a lease, a deletion, a large value, and a compaction behind them.
+/// Writes overwritten, leased, deleted and large keys, then compacts.
 fn write(go: &Go, member: &Member) {
     (0..5).for_each(|n| drop(go.ctl(member, &format!("put key {n}"))));
     let granted = go.ctl(member, "lease grant 6000");
-    let lease = granted.split(' ').nth(1).expect("an id");
+    let lease = granted.split(' ').nth(1).expect("output has a lease id");
     go.ctl(member, &format!("put leased x --lease={lease}"));
     go.ctl(member, "lease grant 7000");
     go.ctl(member, "put gone x");
@@ -94,16 +92,16 @@ fn a_go_member_begins_with_a_snapshot_of_ours() {
     let member = &old.members[1];
     write(&go, member);
     let (expected, hash) = (go.everything(member), go.hash(member));
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let file = folder.path().join("backup.db");
-    let file = file.to_str().expect("text");
+    let file = file.to_str().expect("UTF-8 path");
     go.ctl(member, &format!("snapshot save {file}"));
-    assert_eq!(fs::metadata(file).expect("a file").len() % 4096, 32, "pages and a checksum");
-    // Nothing is left of it beside the data.
-    wait("the snapshot's file to go", || fs::read_dir(member.data_dir().join("member/snap")).expect("a folder").count() == 1);
+    assert_eq!(fs::metadata(file).expect("snapshot exists").len() % 4096, 32, "expected whole pages plus a checksum");
+    // No temporary file remains in the data directory.
+    wait("the temporary snapshot to be removed", || fs::read_dir(member.data_dir().join("member/snap")).expect("list directory").count() == 1);
 
     let status = run(&go.etcdutl, &["snapshot", "status", file, "-w", "json"], &[]);
-    let status: Value = serde_json::from_slice(&status.stdout).expect("JSON");
+    let status: Value = serde_json::from_slice(&status.stdout).expect("valid JSON");
     assert_eq!(status["revision"], 11, "{status}");
 
     let mut new = successor(Kind::Go);
@@ -113,7 +111,7 @@ fn a_go_member_begins_with_a_snapshot_of_ours() {
     let member = &new.members[0];
     assert_eq!(go.everything(member), expected);
     assert_eq!(go.hash(member), hash);
-    // It goes on writing in that file, and forgets what it had.
+    // Go etcd can write to, compact and defragment the restored database.
     let written = go.json(member, "put another x");
     assert_eq!(written["header"]["revision"], 12);
     go.ctl(member, "del --from-key a");
@@ -129,9 +127,9 @@ fn a_member_of_ours_begins_with_a_snapshot_of_gos() {
     let member = &old.members[0];
     write(&go, member);
     let (expected, hash) = (go.everything(member), go.hash(member));
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let file = folder.path().join("backup.db");
-    let file = file.to_str().expect("text");
+    let file = file.to_str().expect("UTF-8 path");
     let saved = run(quorate, &["snapshot", "save", file, "--endpoints", &member.client], &[]);
     assert_eq!(String::from_utf8_lossy(&saved.stdout), format!("Snapshot saved at {file}\n"));
     for form in ["simple", "json"] {
@@ -140,10 +138,10 @@ fn a_member_of_ours_begins_with_a_snapshot_of_gos() {
         assert_eq!(String::from_utf8_lossy(&ours), String::from_utf8_lossy(&theirs));
     }
 
-    // The file of a member that was killed is as good, but has no checksum.
+    // A killed member's database file can be restored too, but has no checksum.
     let db = member.data_dir().join("member/snap/db");
     old.kill_all();
-    let db = db.to_str().expect("text");
+    let db = db.to_str().expect("UTF-8 path");
     for (file, more) in [(file, &[][..]), (db, &["--skip-hash-check".to_owned()])] {
         let mut new = successor(Kind::Quorate);
         run(quorate, &["snapshot", "restore", file], &[&restore_flags(&new.members[0]), more].concat());
@@ -162,9 +160,9 @@ fn a_folder_that_an_older_etcdctl_restored_is_taken_over() {
     let old = Cluster::start(&[Kind::Go]);
     write(&go, &old.members[0]);
     let expected = go.everything(&old.members[0]);
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let file = folder.path().join("backup.db");
-    let file = file.to_str().expect("text");
+    let file = file.to_str().expect("UTF-8 path");
     go.ctl(&old.members[0], &format!("snapshot save {file}"));
     let mut new = successor(Kind::Quorate);
     run(&older, &["snapshot", "restore", file], &restore_flags(&new.members[0]));
@@ -190,7 +188,7 @@ fn users_and_roles_come_along_both_ways() {
     ] {
         go.ctl(member, line);
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let [gos, ours] = ["go.db", "ours.db"].map(|name| folder.path().join(name).display().to_string());
     go.ctl(member, &format!("--user=root:secret snapshot save {gos}"));
     let check = |member: &Member| {
@@ -223,11 +221,11 @@ fn members_of_either_kind_catch_up_with_a_snapshot_of_the_other() {
     let Some(go) = Go::find() else { return };
     let old = Cluster::start(&[Kind::Go]);
     write(&go, &old.members[0]);
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let file = folder.path().join("backup.db").display().to_string();
     go.ctl(&old.members[0], &format!("snapshot save {file}"));
 
-    // Its log begins behind the snapshot, so whoever joins gets one.
+    // The restored log starts after the snapshot, so every new member needs a snapshot.
     let mut cluster = successor(Kind::Go);
     run(&go.etcdutl, &["snapshot", "restore", &file], &restore_flags(&cluster.members[0]));
     cluster.members[0].spawn();
@@ -237,23 +235,23 @@ fn members_of_either_kind_catch_up_with_a_snapshot_of_the_other() {
         let joiner = cluster.joiner(kind);
         let (name, peer) = (cluster.members[joiner].name.clone(), cluster.members[joiner].peer.clone());
         let mut said = String::new();
-        wait("the cluster to take another member", || {
+        wait("`member add` to succeed", || {
             let line = ["member", "add", &name, &format!("--peer-urls={peer}")];
             let added = etcdctl(&go.etcdctl, &cluster.members[leader].client, &line, "");
             said = added.stdout;
             added.code == Some(0)
         });
-        let initial = said.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("the cluster");
+        let initial = said.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
         cluster.members[joiner].tell("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
         cluster.members[joiner].spawn();
         cluster.members[joiner].wait_healthy();
         let member = &cluster.members[joiner];
         assert_eq!(go.everything(member), expected);
         assert_eq!(go.hash(member), hash);
-        assert!(member.log_contains(&["received a snapshot", "applied snapshot"]), "{name} got no snapshot");
+        assert!(member.log_contains(&["received a snapshot", "applied snapshot"]), "{name} did not receive a snapshot");
         if kind == Kind::Quorate {
-            // Of the two the one that is new leads, and the other stops.
-            let id = format!("{:x}", member.status().expect("a status").id);
+            // Transfer leadership to the Quorate member, so that it sends the next snapshot.
+            let id = format!("{:x}", member.status().expect("member reports status").id);
             wait("the new member to lead", || {
                 etcdctl(&go.etcdctl, &cluster.members[0].client, &["move-leader", &id], "");
                 cluster.leader() == joiner
@@ -261,5 +259,5 @@ fn members_of_either_kind_catch_up_with_a_snapshot_of_the_other() {
         }
     }
     go.ctl(&cluster.members[2], "put together x");
-    wait("all to have it", || cluster.members.iter().all(|member| go.hash(member) == go.hash(&cluster.members[2])));
+    wait("matching KV hashes", || cluster.members.iter().all(|member| go.hash(member) == go.hash(&cluster.members[2])));
 }

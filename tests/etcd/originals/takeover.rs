@@ -1,4 +1,4 @@
-//! A Go member stops, and Quorate goes on in its place: on its folder, under its id, in its cluster.
+//! In-place migration: Quorate takes over a stopped Go member's data directory, member id and cluster.
 
 use crate::support::compare::{Printed, etcdctl};
 use crate::support::load::{Ongoing, Writer};
@@ -27,10 +27,11 @@ impl Client {
     }
 
     fn json(&self, member: &Member, line: &str) -> Value {
-        serde_json::from_str(&self.tell(member, &format!("{line} -w json"))).expect("JSON")
+        serde_json::from_str(&self.tell(member, &format!("{line} -w json"))).expect("valid JSON")
     }
 
-    /// All that must stay: keys with all that is known of them, leases, members, and the checksum of the history.
+    /// Returns the state that a migration must preserve: keys with metadata, revision, leases, members, cluster id, auth data and
+    /// KV hash.
     fn everything(&self, member: &Member) -> Vec<Value> {
         let mut leases = self.json(member, "lease list")["leases"].clone();
         leases.as_array_mut().into_iter().for_each(|leases| leases.sort_by_key(Value::to_string));
@@ -53,7 +54,7 @@ fn write(client: &Client, member: &Member) {
     client.tell(member, "user grant-role alice reader");
     (0..30).for_each(|n| drop(client.tell(member, &format!("put key {n}"))));
     let granted = client.tell(member, "lease grant 6000");
-    let lease = granted.split(' ').nth(1).expect("an id").to_owned();
+    let lease = granted.split(' ').nth(1).expect("output has a lease id").to_owned();
     client.tell(member, &format!("put leased x --lease={lease}"));
     client.tell(member, "put gone x");
     client.tell(member, "del gone");
@@ -61,7 +62,7 @@ fn write(client: &Client, member: &Member) {
     client.tell(member, "put last x");
 }
 
-/// Go's members, each of which has taken a few snapshots of its own.
+/// Starts members with a low snapshot count, so that each takes several snapshots.
 fn start(kind: Kind, members: usize) -> Cluster {
     Cluster::start_with(&vec![kind; members], &["--snapshot-count=10"], &[])
 }
@@ -69,7 +70,7 @@ fn start(kind: Kind, members: usize) -> Cluster {
 #[test]
 fn a_member_goes_on_where_go_etcd_stopped() {
     let Some(client) = Client::find() else { return };
-    // After a kill the keys lack what the log has; after a while they do not.
+    // After an immediate kill, the backend lags the WAL. With a delay, it has caught up.
     for (kind, patience) in [(Kind::Go, 0), (Kind::Go, 300), (Kind::OldGo, 0), (Kind::OldGo, 300)] {
         let mut cluster = start(kind, 1);
         write(&client, &cluster.members[0]);
@@ -88,16 +89,16 @@ fn a_member_goes_on_where_go_etcd_stopped() {
                 && folder.join("member/quorate").is_file()
                 && !folder.join(".importing").exists()
         );
-        // Its own data is what it starts from the next time.
+        // The next start uses the imported data.
         member.kill();
         member.spawn();
         member.wait_healthy();
         assert!(client.tell(member, "get after").contains('x'));
-        // Go etcd, which would find none of it and begin anew, does not start there.
+        // Go etcd must fail to start in this directory, where it would otherwise find no data and bootstrap an empty member.
         member.kill();
         member.kind = kind;
         member.spawn();
-        wait("Go etcd to refuse the folder", || member.has_ended());
+        wait("Go etcd to reject the data directory", || member.has_ended());
         member.kind = Kind::Quorate;
         member.spawn();
         member.wait_healthy();
@@ -111,25 +112,25 @@ fn a_clusters_members_become_ours_one_after_the_other_and_gos_again() {
     let mut cluster = start(Kind::Go, 3);
     write(&client, &cluster.members[0]);
     let all = cluster.endpoints().join(",");
-    let next = (cluster.members[0].status().expect("a status").revision + 1).to_string();
+    let next = (cluster.members[0].status().expect("member reports status").revision + 1).to_string();
     let watch = Ongoing::start(&client.0, &all, &["watch", "load/", "--prefix", "--rev", &next]);
     let granted = client.tell(&cluster.members[0], "lease grant 12");
-    let lease = granted.split(' ').nth(1).expect("an id").to_owned();
+    let lease = granted.split(' ').nth(1).expect("output has a lease id").to_owned();
     let _alive = Ongoing::start(&client.0, &all, &["lease", "keep-alive", &lease]);
     let writer = Writer::start(client.0.clone(), all);
-    // The first goes back and forth once more than the others.
+    // The first member makes one extra round trip.
     let (ours, gos) = (Kind::Quorate, Kind::Go);
     let turns = [(ours, 0), (ours, 1), (ours, 2), (gos, 0), (ours, 0), (gos, 0), (gos, 1), (gos, 2)];
     for (kind, number) in turns {
         let expected = client.everything(&cluster.members[number]);
         cluster.members[number].kill();
-        // Go's members forward a write to a leader that is dead, and nobody sends it again.
+        // Retry, because Go members do not resend a write that they forwarded to a dead leader.
         let put = format!("put during-{number} {kind:?}");
         wait("a write", || client.ask(&cluster.members[(number + 1) % 3], &put).code == Some(0));
         let folder = cluster.members[number].data_dir();
         if kind == Kind::Go {
             let given =
-                Command::new(env!("CARGO_BIN_EXE_quorate")).arg("to-etcd").arg(&folder).output().expect("the binary runs");
+                Command::new(env!("CARGO_BIN_EXE_quorate")).arg("to-etcd").arg(&folder).output().expect("run quorate");
             assert!(given.status.success(), "{}", said(&given));
         }
         cluster.members[number].kind = kind;
@@ -137,9 +138,9 @@ fn a_clusters_members_become_ours_one_after_the_other_and_gos_again() {
         cluster.wait_healthy();
         let member = &cluster.members[number];
         let now = client.everything(member);
-        assert_eq!(now[2..6], expected[2..6], "leases, members, the cluster's id, users and roles");
-        assert!(now[1].as_i64() > expected[1].as_i64(), "what was written meanwhile is here");
-        wait("all to have the same history", || {
+        assert_eq!(now[2..6], expected[2..6], "leases, members, cluster id, users and roles must be preserved");
+        assert!(now[1].as_i64() > expected[1].as_i64(), "member must catch up on missed writes");
+        wait("matching KV hashes", || {
             let at = client.json(member, "endpoint hashkv")[0]["HashKV"]["header"]["revision"].to_string();
             let hashes = client.json(member, &format!("endpoint hashkv --cluster --rev {at}"));
             hashes
@@ -151,7 +152,7 @@ fn a_clusters_members_become_ours_one_after_the_other_and_gos_again() {
     let keys = client.tell(&cluster.members[0], "get load/ --prefix --keys-only");
     assert_eq!(written.lost(&keys), Vec::<&String>::new());
     let told = |key: &str| watch.printed().iter().filter(|line| *line == key).count();
-    wait("the watch to tell of each write once", || {
+    wait("the watch to report each write exactly once", || {
         written.acknowledged.iter().all(|(key, &acknowledged)| told(key) == usize::from(acknowledged || keys.contains(key)))
     });
     assert!(client.tell(&cluster.members[0], &format!("lease timetolive {lease}")).contains("remaining"));
@@ -168,26 +169,26 @@ fn what_cannot_be_taken_over_is_left_alone() {
     write(&client, &cluster.members[0]);
     let folder = cluster.members[0].data_dir();
     let refused = |cluster: &mut Cluster, sentence: &str| {
-        let names = || fs::read_dir(&folder).expect("a folder").flatten().map(|entry| entry.file_name()).collect::<Vec<_>>();
+        let names = || fs::read_dir(&folder).expect("list directory").flatten().map(|entry| entry.file_name()).collect::<Vec<_>>();
         cluster.members[0].kind = Kind::Quorate;
         cluster.members[0].spawn();
-        wait(&format!("it to say {sentence:?}"), || cluster.members[0].log_contains(&[sentence]));
+        wait(&format!("the member to log {sentence:?}"), || cluster.members[0].log_contains(&[sentence]));
         cluster.members[0].kill();
-        assert_eq!(names(), ["member"], "nothing was changed");
+        assert_eq!(names(), ["member"], "data directory must be unchanged");
     };
-    // Go etcd writes its keys every 100 ms.
+    // Go etcd commits its backend every 100 ms.
     std::thread::sleep(std::time::Duration::from_millis(300));
     cluster.kill_all();
 
-    // A bit of the log rots.
-    let wal = fs::read_dir(folder.join("member/wal")).expect("a folder").flatten().map(|entry| entry.path());
-    let wal = wal.filter(|path| path.extension().is_some_and(|extension| extension == "wal")).min().expect("a segment");
-    let whole = fs::read(&wal).expect("a segment");
+    // Flip a bit in the WAL.
+    let wal = fs::read_dir(folder.join("member/wal")).expect("list directory").flatten().map(|entry| entry.path());
+    let wal = wal.filter(|path| path.extension().is_some_and(|extension| extension == "wal")).min().expect("WAL has a segment");
+    let whole = fs::read(&wal).expect("read segment");
     let mut damaged = whole.clone();
     damaged[3000] ^= 1;
-    fs::write(&wal, damaged).expect("a segment");
+    fs::write(&wal, damaged).expect("corrupt segment");
     refused(&mut cluster, "is damaged at byte");
-    fs::write(&wal, whole).expect("a segment");
+    fs::write(&wal, whole).expect("restore segment");
     cluster.members[0].spawn();
     cluster.wait_healthy();
     assert!(client.tell(&cluster.members[0], "get last").contains('x'));
@@ -208,20 +209,20 @@ fn a_takeover_that_was_interrupted_is_completed() {
     let folder = member.data_dir();
     let [go, aside, new] = ["member", "member.go-etcd", ".importing"].map(|name| folder.join(name));
 
-    // The crash came before the last rename.
-    fs::create_dir_all(&new).expect("a directory");
-    fs::rename(&go, new.join("complete")).expect("another place");
+    // Simulate a crash before the last rename.
+    fs::create_dir_all(&new).expect("create directory");
+    fs::rename(&go, new.join("complete")).expect("rename directory");
     member.spawn();
     member.wait_healthy();
     assert_eq!(client.everything(member), expected);
     member.kill();
     assert!(!new.exists());
 
-    // It came before Go's files were put aside: what is there of ours may not be whole, and is made again.
-    fs::create_dir_all(&new).expect("a directory");
-    fs::remove_dir_all(go.join("wal")).expect("a directory");
-    fs::rename(&go, new.join("member")).expect("another place");
-    fs::rename(&aside, &go).expect("its old name");
+    // Simulate a crash before Go etcd's files were moved aside. The import may be incomplete, so it is redone.
+    fs::create_dir_all(&new).expect("create directory");
+    fs::remove_dir_all(go.join("wal")).expect("remove WAL");
+    fs::rename(&go, new.join("member")).expect("rename directory");
+    fs::rename(&aside, &go).expect("rename directory");
     member.spawn();
     member.wait_healthy();
     assert_eq!(client.everything(member), expected);

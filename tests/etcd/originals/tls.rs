@@ -1,4 +1,4 @@
-//! Clusters with certificates, as kubeadm and every guide set them up.
+//! Clusters with mutual TLS, configured as kubeadm and the usual guides do.
 
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki, RSA};
 use crate::support::compare::{Printed, command};
@@ -6,7 +6,7 @@ use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, wait}
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// etcdctl with a certificate.
+/// Runs etcdctl with a client certificate.
 struct Etcdctl<'a> {
     program: PathBuf,
     pki: &'a Pki,
@@ -18,7 +18,7 @@ impl Etcdctl<'_> {
         command.env("ETCDCTL_CACERT", self.pki.path("ca.crt"));
         command.env("ETCDCTL_CERT", self.pki.path(&format!("{certificate}.crt")));
         command.env("ETCDCTL_KEY", self.pki.path(&format!("{certificate}.key")));
-        let output = command.output().expect("etcdctl runs");
+        let output = command.output().expect("run etcdctl");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Printed { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
     }
@@ -35,17 +35,17 @@ impl Etcdctl<'_> {
     }
 }
 
-/// A flag with a file of `pki`.
+/// Formats a flag whose value is a file in `pki`.
 fn file(flag: &str, pki: &Pki, name: &str) -> String {
     format!("--{flag}={}", pki.path(name).display())
 }
 
-/// The client's port of a URL.
+/// Returns the `host:port` of a URL.
 fn address(url: &str) -> &str {
-    url.strip_prefix("https://").expect("a URL with TLS")
+    url.strip_prefix("https://").expect("HTTPS URL")
 }
 
-/// The command line is the one that kubeadm writes into etcd's manifest, but for folders and ports.
+/// Uses the flags from kubeadm's etcd manifest, with different directories and ports.
 #[test]
 fn kubeadms_etcd_serves_who_has_a_certificate_and_nobody_else() {
     let Some(program) = peer("etcdctl-3.5.16/etcdctl") else { return };
@@ -87,7 +87,7 @@ fn kubeadms_etcd_serves_who_has_a_certificate_and_nobody_else() {
         http_get(url, "/health?exclude=NOSPACE&serializable=true").is_some_and(|answer| answer.contains(r#""health":"true""#))
             && http_get(url, "/readyz").is_some_and(|answer| answer.starts_with("HTTP/1.1 200"))
     };
-    wait("kubeadm's probes to be content", || metrics.iter().all(is_well));
+    wait("kubeadm's probes to succeed", || metrics.iter().all(is_well));
     assert!(http_get(&metrics[0], "/metrics").is_some_and(|answer| answer.contains("etcd_server_has_leader 1")));
 
     let endpoints: Vec<String> = addresses.iter().map(|at| at.client.clone()).collect();
@@ -96,12 +96,12 @@ fn kubeadms_etcd_serves_who_has_a_certificate_and_nobody_else() {
     let through_localhost = format!("https://localhost:{}", ports[0]);
     assert_eq!(etcdctl.run(&through_localhost, "apiserver-etcd-client", &["put", "a", "b"]).stdout, "OK\n");
 
-    // Who has none gets in nowhere, and hears why.
+    // Both ports reject a client without a certificate, and report the reason.
     let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
         .args(["get", "key", "--endpoints", &addresses[0].client, "--cacert"])
         .arg(pki.path("ca.crt"))
         .output()
-        .expect("the binary runs");
+        .expect("run quorate");
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && said.contains("it wants a certificate"), "{said}");
     let members = |shown: Option<&Path>| pki.get(address(&addresses[0].peer), "/members", shown);
@@ -109,21 +109,21 @@ fn kubeadms_etcd_serves_who_has_a_certificate_and_nobody_else() {
     assert!(String::from_utf8_lossy(&known.stdout).contains("peerURLs"), "{}", String::from_utf8_lossy(&known.stderr));
     let unknown = members(None);
     assert!(unknown.stdout.is_empty() && String::from_utf8_lossy(&unknown.stderr).contains("certificate required"));
-    // The caller is told first, by the thread for handshakes.
+    // The handshake thread notifies the client before the rejection is logged.
     for words in ["rejected connection on client endpoint", "rejected connection on peer endpoint"] {
         wait(words, || cluster.members[0].log_contains(&[words]));
     }
 
-    // A leader that dies is missed at once, as without TLS.
+    // A leader crash is detected immediately, as it is without TLS.
     let leads = |url: &String| http_get(url, "/metrics").is_some_and(|answer| answer.contains("etcd_server_is_leader 1"));
-    let leader = metrics.iter().position(leads).expect("somebody leads");
+    let leader = metrics.iter().position(leads).expect("cluster has a leader");
     cluster.members[leader].kill();
     let rest: Vec<String> = (0..3).filter(|i| *i != leader).map(|i| endpoints[i].clone()).collect();
     etcdctl.write_through_each(&rest, "healthcheck-client");
-    assert!((0..3).any(|i| i != leader && cluster.members[i].log_contains(&["was refused"])), "a refused connection proves it");
+    assert!((0..3).any(|i| i != leader && cluster.members[i].log_contains(&["was refused"])), "the crash must be detected through a refused connection");
 }
 
-/// Every certificate that Go takes is taken, and no other.
+/// Quorate accepts exactly the certificates that Go etcd accepts.
 #[test]
 fn go_and_quorate_members_trust_each_other_and_the_same_clients() {
     let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
@@ -171,24 +171,24 @@ fn go_and_quorate_members_trust_each_other_and_the_same_clients() {
         endpoints.iter().all(|endpoint| etcdctl.run(endpoint, "good", &["endpoint", "health"]).code == Some(0))
     });
     etcdctl.write_through_each(&endpoints, "good");
-    // Each kind leads once, over connections that the other has opened.
+    // Each implementation leads once, over connections opened by the other.
     for target in [0, 1] {
         let status = |endpoint: &str| {
             let told = etcdctl.run(endpoint, "good", &["endpoint", "status", "-w", "json"]).stdout;
-            let told: serde_json::Value = serde_json::from_str(&told).expect("JSON");
+            let told: serde_json::Value = serde_json::from_str(&told).expect("valid JSON");
             let status = &told[0]["Status"];
-            (status["header"]["member_id"].as_u64().expect("an id"), status["leader"].as_u64().expect("an id"))
+            (status["header"]["member_id"].as_u64().expect("numeric member id"), status["leader"].as_u64().expect("numeric leader id"))
         };
         let (id, leader) = status(&endpoints[target]);
         if id != leader {
-            let leading = endpoints.iter().find(|endpoint| status(endpoint).0 == leader).expect("it is a member");
+            let leading = endpoints.iter().find(|endpoint| status(endpoint).0 == leader).expect("leader is a member");
             let moved = etcdctl.run(leading, "good", &["move-leader", &format!("{id:x}")]);
             assert_eq!(moved.code, Some(0), "{moved}");
         }
         etcdctl.write_through_each(&endpoints, "good");
     }
 
-    // Who speaks no TLS is not answered.
+    // Plaintext requests get no response.
     for endpoint in &endpoints[..2] {
         assert_eq!(http_get(&endpoint.replace("https://", "http://"), "/version").unwrap_or_default(), "", "{endpoint}");
     }
@@ -206,7 +206,7 @@ fn go_and_quorate_members_trust_each_other_and_the_same_clients() {
         for (kind, endpoint) in [("Go", &endpoints[0]), ("Quorate", &endpoints[1])] {
             let answer = pki.get(address(endpoint), "/version", shown.as_deref());
             let (answer, said) = (String::from_utf8_lossy(&answer.stdout), String::from_utf8_lossy(&answer.stderr));
-            assert_eq!(answer.contains("etcdserver"), is_good, "{kind} and {shown:?}: {answer}\n{said}");
+            assert_eq!(answer.contains("etcdserver"), is_good, "{kind} with certificate {shown:?}: {answer}\n{said}");
         }
     }
 }

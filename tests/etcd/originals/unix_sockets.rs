@@ -1,4 +1,4 @@
-//! Members that listen at files.
+//! Members that listen on Unix domain sockets.
 
 use crate::support::compare::etcdctl;
 use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, wait};
@@ -9,11 +9,11 @@ use std::process::{Child, Command, Stdio};
 fn etcdctl_finds_both_at_a_file() {
     let (Some(program), Some(_)) = (peer("etcdctl-3.5.16/etcdctl"), peer("etcd-3.5.16/etcd")) else { return };
     for kind in [Kind::Go, Kind::Quorate] {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let url = |name: &str| format!("unix://{}", folder.path().join(name).display());
         let ports = free_ports(2);
         let [client, peer] = [0, 1].map(|number| format!("http://127.0.0.1:{}", ports[number]));
-        // Go's members want a port there, and take it for a part of the file's name.
+        // Go etcd requires a port in a peer URL, and treats it as part of the socket's file name.
         let peer = if kind == Kind::Quorate { url("peer") } else { peer };
         let mut cluster = Cluster::assemble(&[kind], &[Addresses::plain(client.clone(), peer)], &[], &[]);
         cluster.members[0].tell("--listen-client-urls", Some(Path::new(&format!("{client},{}", url("client")))));
@@ -24,14 +24,14 @@ fn etcdctl_finds_both_at_a_file() {
         };
         cluster.respawn_all();
         ask(&["put", "key", "value"]);
-        // The files are still there when it comes back.
+        // Restart with stale socket files present.
         cluster.kill_all();
         cluster.respawn_all();
         assert_eq!(ask(&["get", "key"]), "key\nvalue\n");
     }
 }
 
-/// Processes that end with the test.
+/// Kills the processes on drop.
 struct Members(Vec<Child>);
 
 impl Drop for Members {
@@ -44,7 +44,7 @@ impl Drop for Members {
 
 #[test]
 fn members_find_each_other_at_files_where_they_are_started() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let clients: Vec<String> = free_ports(3).into_iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
     let start = |(number, client): (usize, &String)| {
         let peer = format!("unix://localhost:{number}");
@@ -58,7 +58,7 @@ fn members_find_each_other_at_files_where_they_are_started() {
         ];
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
         command.arg("etcd").args(flags).current_dir(folder.path()).stdout(Stdio::null()).stderr(Stdio::null());
-        command.spawn().expect("the binary runs")
+        command.spawn().expect("spawn member")
     };
     let _members = Members(clients.iter().enumerate().map(start).collect());
     for client in &clients {

@@ -1,4 +1,4 @@
-//! Watches around a compaction: Go etcd tells the same.
+//! Watch compatibility with Go etcd across compactions and restarts.
 
 use crate::support::watching::{Watching, connect, put};
 use crate::support::{Cluster, Kind, peer};
@@ -6,29 +6,29 @@ use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{CompactionRequest, WatchProgressRequest, WatchResponse};
 
-/// What a watcher is told that begins before a compaction, and one that begins there, and what progress they make.
+/// Collects the responses and progress notifications of watchers that start before, at and after the compact revision.
 async fn compacted(kind: Kind) -> Vec<WatchResponse> {
     let cluster = Cluster::start(&[kind]);
     let member = &cluster.members[0];
     let mut kv = KvClient::new(connect(member).await);
     for value in 0..5 {
-        put(&mut kv, "a", vec![b'0' + value]).await.expect("a put");
+        put(&mut kv, "a", vec![b'0' + value]).await.expect("put succeeds");
     }
-    kv.compact(CompactionRequest { revision: 4, physical: true }).await.expect("a compaction");
+    kv.compact(CompactionRequest { revision: 4, physical: true }).await.expect("compaction succeeds");
     let mut told = Vec::new();
-    // One that begins in the future has been told nothing before only since 3.5.22.
+    // Future start revisions are omitted: Go etcd withholds progress from such watchers only since 3.5.22.
     for start in [3, 4, 0] {
-        let mut watching = Watching::open(connect(member).await, false, ("a", "", start)).await.expect("a stream");
+        let mut watching = Watching::open(connect(member).await, false, ("a", "", start)).await.expect("open watch stream");
         if start == 3 || start == 4 {
-            told.push(watching.next().await.expect("a response"));
+            told.push(watching.next().await.expect("receive watch response"));
         }
         if start != 3 {
             watching.ask(RequestUnion::ProgressRequest(WatchProgressRequest {}));
-            told.push(watching.next().await.expect("progress"));
+            told.push(watching.next().await.expect("receive progress notification"));
         }
     }
     for response in &mut told {
-        let header = response.header.as_mut().expect("a header");
+        let header = response.header.as_mut().expect("response has a header");
         (header.cluster_id, header.member_id, header.raft_term) = (0, 0, 0);
     }
     told
@@ -63,7 +63,7 @@ fn a_watch_survives_a_restart_of_all_members_in_which_its_member_is_long_without
     put_until_seen("before");
     cluster.kill_all();
     cluster.members[0].spawn();
-    // The outage: longer than the three election timeouts that a watch tolerates on a serving member.
+    // The outage exceeds the three election timeouts that a watch tolerates on a serving member.
     std::thread::sleep(std::time::Duration::from_secs(4));
     cluster.respawn_all();
     put_until_seen("after");

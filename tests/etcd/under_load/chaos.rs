@@ -1,23 +1,28 @@
-//! Three real members under deaths, partitions and pauses, and many clients who remember everything that they were told.
+//! Injects crashes, partitions and pauses into three member processes while concurrent clients record every response.
 //!
 //! ```text
-//!   clients: put, delete, range, txn ─┐                       ┌─ m1 ─┐
-//!   holders of leases                 ├──▶ a network of ours ─┼─ m2 ─┼─▶ a network of ours, between members, too
-//!   watchers that move about         ─┘     (cut, held, slow) └─ m3 ─┘
+//!   clients: put, delete, range, txn ─┐                         ┌─ m1 ─┐
+//!   lease holders                     ├──▶ test proxy ──────────┼─ m2 ─┼─▶ peer traffic is proxied too
+//!   watchers that switch members     ─┘    (close, hold, delay) └─ m3 ─┘
 //! ```
 //!
-//! Afterwards: every answer is that of one store that did one thing at a time (`linear`), no acknowledged write is lost, every watcher
-//! heard everything once and in order (`watched`), no lease ended before its client's time (`leased`), and all members hold the same.
-//! That the checkers can fail is shown on forged histories (`forged`).
+//! The test then checks that:
 //!
-//! | variable | meaning | default |
+//! - the history is linearizable and no acknowledged write is lost (`linearizability`);
+//! - every watcher received each event exactly once, in order (`watch_histories`);
+//! - no lease expired early by its client's clock (`lease_histories`);
+//! - all members have the same data.
+//!
+//! `checker_tests` verifies that the checkers reject invalid histories.
+//!
+//! | Variable | Meaning | Default |
 //! |---|---|---|
-//! | `QUORATE_CHAOS_OPERATIONS` | operations of clients | 10,000 |
-//! | `QUORATE_CHAOS_KILLS` | times that members are killed (-9) | 2 |
-//! | `QUORATE_CHAOS_PARTITIONS` | partitions | 1 |
-//! | `QUORATE_CHAOS_SEED` | of the plan of faults, and of what clients do | another each time |
+//! | `QUORATE_CHAOS_OPERATIONS` | number of client operations | 10,000 |
+//! | `QUORATE_CHAOS_KILLS` | number of SIGKILL faults | 2 |
+//! | `QUORATE_CHAOS_PARTITIONS` | number of partitions | 1 |
+//! | `QUORATE_CHAOS_SEED` | seed of the fault schedule and the workload | random |
 //!
-//! Go etcd goes through a little of the same when asked (`--ignored`), to see that the test asks for nothing but what etcd gives.
+//! With `--ignored`, a shorter run against Go etcd confirms that the checks require no more than etcd guarantees.
 
 pub mod ending;
 pub mod engine;
@@ -61,7 +66,7 @@ fn nothing_that_clients_were_told_is_taken_back() {
 }
 
 #[test]
-#[ignore = "about the checker and not about Quorate; a Go leader that was stopped for a while may end a lease early"]
+#[ignore = "validates the checkers, not Quorate; a paused Go leader may expire a lease early"]
 fn go_etcd_keeps_its_word() {
     if peer("etcd-3.5.16/etcd").is_some() {
         chaos(Kind::Go, 4_000, 1, 1);
@@ -70,7 +75,7 @@ fn go_etcd_keeps_its_word() {
 
 fn chaos(kind: Kind, operations: u64, kills: u32, partitions: u32) {
     let _alone = Quiet::wait();
-    let by_time = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").subsec_nanos();
+    let by_time = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after the Unix epoch").subsec_nanos();
     let seed = u64::from(count("QUORATE_CHAOS_SEED", by_time));
     eprintln!("chaos: {kind:?}, {operations} operations, {kills} kills, {partitions} partitions, QUORATE_CHAOS_SEED={seed}");
     let (mut faults, endpoints) = open(kind, seed);
@@ -82,15 +87,15 @@ fn chaos(kind: Kind, operations: u64, kills: u32, partitions: u32) {
     eprintln!("{}", said.unwrap_or_else(|wrong| panic!("QUORATE_CHAOS_SEED={seed}: {wrong}")));
 }
 
-/// Members behind a network of ours.
+/// Starts a cluster behind the test proxy.
 fn open(kind: Kind, seed: u64) -> (Faults, Vec<String>) {
     let ports = free_ports(2 * MEMBERS);
     let pids: Arc<[AtomicU32; MEMBERS]> = Arc::default();
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let mut doors = Vec::new();
     let mut door = |member: usize, port: u16, of_peers: bool| {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
-        let known = listener.local_addr().expect("a bound address").port();
+        let listener = TcpListener::bind(("127.0.0.1", 0)).expect("bind listener");
+        let known = listener.local_addr().expect("get local address").port();
         doors.push(Door { listener, port, member, of_peers });
         url(known)
     };
@@ -104,7 +109,7 @@ fn open(kind: Kind, seed: u64) -> (Faults, Vec<String>) {
         .collect();
     let endpoints = addresses.iter().map(|addresses| addresses.client.clone()).collect();
     let network = Network::open(doors, &pids);
-    // What a member did not sync is gone when it is killed.
+    // With the lossy disk, a kill discards unsynced writes.
     let mut cluster = Cluster::assemble(&[kind; MEMBERS], &addresses, &[], &[("QUORATE_TEST_DISK", "lossy")]);
     for (member, pid) in cluster.members.iter_mut().zip(pids.iter()) {
         member.spawn();
@@ -114,7 +119,7 @@ fn open(kind: Kind, seed: u64) -> (Faults, Vec<String>) {
     (Faults::new(cluster, network, pids, seed), endpoints)
 }
 
-/// All that clients do, on a thread of their own.
+/// The client tasks, which run on a dedicated thread.
 struct Clients {
     engine: Engine,
     load: Vec<JoinHandle<()>>,
@@ -145,7 +150,7 @@ impl Clients {
         };
         let mut watchers: Vec<JoinHandle<()>> =
             watched().into_iter().enumerate().map(|(number, watched)| watcher(number, watched, 0)).collect();
-        // Those who come later and begin in the past.
+        // Watchers that join later and start from a past revision.
         for late in 1..8 {
             let watched = everything(&format!("late {late}"));
             watchers.push(watcher(100 + late, watched, scene.operations * late as u64 / 8));
@@ -154,7 +159,7 @@ impl Clients {
         Clients { engine, load, holders, watchers, compactor }
     }
 
-    /// Waits until all operations were called, ends the rest, and lets watchers hear the last of it.
+    /// Waits for the workload to finish, stops the other clients, and lets the watchers catch up.
     fn finish(self, faults: &mut Faults, scene: &Arc<Scene>) {
         let Clients { engine, load, holders, watchers, compactor } = self;
         let runtime = engine.handle();
@@ -162,17 +167,17 @@ impl Clients {
             runtime.block_on(async {
                 let all = async {
                     for task in tasks {
-                        task.await.expect("a client does not panic");
+                        task.await.expect("join client task");
                     }
                 };
                 let outcome = tokio::time::timeout(Duration::from_secs(seconds), all).await;
-                outcome.unwrap_or_else(|_| panic!("{what} did not come to an end within {seconds} s"));
+                outcome.unwrap_or_else(|_| panic!("{what} did not finish within {seconds} s"));
             });
         };
         join("clients", load, 600);
         faults.heal();
         scene.over.store(true, Ordering::SeqCst);
-        join("holders of leases", holders, 60);
+        join("lease holders", holders, 60);
         join("the compactor", vec![compactor], 60);
         runtime.block_on(ending::settle(scene));
         join("watchers", watchers, 120);
@@ -192,7 +197,7 @@ fn everything(name: &str) -> Watched {
     }
 }
 
-/// The first hears everything from the beginning on.
+/// The first is the audit watcher, which receives every event from revision 1.
 fn watched() -> Vec<Watched> {
     let all = everything("everything");
     vec![
@@ -200,7 +205,7 @@ fn watched() -> Vec<Watched> {
         Watched { name: "hot keys".into(), to: 10, ..all.clone() },
         Watched { name: "one key".into(), from: 3, to: 4, ..all.clone() },
         Watched { name: "deletions".into(), puts: false, ..all.clone() },
-        Watched { name: "puts, bare".into(), from: KEYS, to: 2 * KEYS, deletes: false, before: false, ..all.clone() },
+        Watched { name: "puts without prev_kv".into(), from: KEYS, to: 2 * KEYS, deletes: false, before: false, ..all.clone() },
         Watched { name: "leases".into(), from: FIRST_KEY, to: LAST_KEY, ..all },
     ]
 }

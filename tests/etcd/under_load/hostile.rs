@@ -1,5 +1,5 @@
-//! Hostile and broken clients and peers against running members: whatever they send, every member lives on, in bounded memory, and
-//! holds what it acknowledged. Who only knocks disturbs nobody's leadership; who speaks in a member's name costs an election at worst.
+//! Malicious and broken clients and peers. Whatever they send, every member must stay up, use bounded memory and keep its
+//! acknowledged writes. Junk traffic must not affect leadership, and impersonating a member may at worst cause an election.
 
 pub mod clients;
 pub mod raw;
@@ -18,7 +18,7 @@ use hyper::body::Bytes;
 use prost::Message;
 use std::time::Duration;
 
-/// Bytes that are no protocol, and beginnings of some.
+/// Random bytes and fragments of real protocols.
 fn garbage() -> Vec<Vec<u8>> {
     let mut noise = 0x9e37_79b9_u32;
     let mut byte = || {
@@ -32,12 +32,12 @@ fn garbage() -> Vec<Vec<u8>> {
         vec![0; 1 << 16],
         vec![b'A'; 1 << 20],
         b"\r\n\r\n\r\n\r\n".to_vec(),
-        // A TLS client's first words.
+        // The start of a TLS ClientHello.
         b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03".to_vec(),
-        // A preface, then frames of the greatest length, of every type.
+        // The HTTP/2 preface, then a maximum-length frame header of every type.
         [raw::PREFACE, &(0..=255).flat_map(|kind| [0xff, 0xff, 0xff, kind, 0xff, 0x7f, 0xff, 0xff, 0xff]).collect::<Vec<u8>>()]
             .concat(),
-        // Headers that point far beyond HPACK's tables.
+        // A HEADERS frame with an out-of-range HPACK index.
         [raw::PREFACE, &[0, 0, 0, 4, 0, 0, 0, 0, 0], &[0, 0, 6, 1, 4, 0, 0, 0, 1], &[0xff; 6]].concat(),
         b"GET / HTTP/1.1\r\nhost: x\r\n".repeat(5000),
         [b"GET /".to_vec(), vec![b'x'; 1 << 20]].concat(),
@@ -45,7 +45,7 @@ fn garbage() -> Vec<Vec<u8>> {
     ]
 }
 
-/// Heads whose bodies cannot be.
+/// Requests with an invalid Content-Length or chunk size.
 fn lengths() -> Vec<String> {
     let lengths = ["18446744073709551615", "9223372036854775808", "99999999999999999999999", "-1", "0x10", "1, 2", ""];
     let chunks = ["ffffffffffffffff\r\n", "fffffffffffffffff\r\n", "-1\r\n", "zz\r\n", "10\r\nabc"];
@@ -74,7 +74,7 @@ fn noise_disturbs_nobody() {
             }
         }
     }
-    ward.check("lengths that cannot be", Leader::Same);
+    ward.check("invalid lengths", Leader::Same);
 }
 
 #[test]
@@ -92,14 +92,13 @@ fn silence_holds_nothing_up() {
             }
         }
     }
-    ward.check("half requests", Leader::Same);
-    // Two thousand connections and not a word.
-    let client = ward.members().next().expect("a member").client.clone();
+    ward.check("partial requests", Leader::Same);
+    let client = ward.members().next().expect("cluster has members").client.clone();
     held.extend((0..2000).map(|_| Connection::open(&client)));
-    ward.check("two thousand silent connections", Leader::Same);
+    ward.check("2,000 idle connections", Leader::Same);
     drop(held);
 
-    // Large messages that never end, from many at once: what a member keeps of them has a bound.
+    // Memory for concurrent large, unfinished messages must be bounded.
     let head = format!("POST /raft HTTP/1.1\r\nhost: x\r\n{ours}content-length: 60000000\r\n\r\n");
     let piece = vec![0; 1 << 20];
     for member in ward.members() {
@@ -107,7 +106,7 @@ fn silence_holds_nothing_up() {
         for _ in 0..50 {
             held = held.into_iter().map(|connection| connection.say(&piece)).collect();
         }
-        ward.check("sixty megabytes from each of twelve, without an end", Leader::Same);
+        ward.check("12 unfinished 60 MB messages", Leader::Same);
     }
 }
 
@@ -151,7 +150,7 @@ fn strangers_are_refused_but_never_told_that_they_were_removed() {
     ward.check("strangers", Leader::Same);
 }
 
-/// Every type of message, in every voice, with every number as large as it gets.
+/// Sends every message type from every sender, with extreme field values.
 #[test]
 fn no_message_harms_for_longer_than_an_election() {
     let ward = Ward::open();
@@ -176,13 +175,13 @@ fn no_message_harms_for_longer_than_an_election() {
             raw::ask(&ward.member(victim).peer, "POST", "/raft/snapshot", &(ward.peer_headers() + &head), &body);
         }
     }
-    ward.check("snapshots that lie", Leader::Any);
-    // What was written down must be something to start from.
+    ward.check("invalid snapshots", Leader::Any);
+    // The persisted state must still be valid for a restart.
     ward.restart_all();
-    ward.check("all that, and a restart", Leader::Any);
+    ward.check("a restart", Leader::Any);
 }
 
-/// A member learns what a follower's log holds, and puts after it what nobody can apply.
+/// An impersonator that knows a follower's last index appends entries that cannot be applied.
 #[test]
 fn what_cannot_be_applied_is_not_taken_into_the_log() {
     let ward = Ward::open();
@@ -196,10 +195,10 @@ fn what_cannot_be_applied_is_not_taken_into_the_log() {
     ward.resume_load();
     ward.check("entries that cannot be applied", Leader::Same);
     ward.restart_all();
-    ward.check("a restart after that", Leader::Any);
+    ward.check("a restart", Leader::Any);
 }
 
-/// In the place of a member stands somebody who answers its streams with nonsense.
+/// An impersonator takes over a member's peer port and serves malformed streams.
 #[test]
 fn streams_of_nonsense_are_closed() {
     let ward = Ward::open();
@@ -207,9 +206,9 @@ fn streams_of_nonsense_are_closed() {
     let (cluster, scene) = (ward.cluster_id(), ward.scene(gone));
     ward.stop(gone);
     let served = voices::serve_streams(&ward.member(gone).peer, cluster, &scene, Duration::from_secs(8));
-    assert!(served > 20, "{served} streams were opened");
+    assert!(served > 20, "only {served} streams were opened");
     ward.start(gone);
-    ward.check("streams of nonsense", Leader::Any);
+    ward.check("malformed streams", Leader::Any);
 }
 
 #[test]
@@ -235,7 +234,7 @@ fn malformed_calls_are_refused() {
         ("/etcdserverpb.KV/Txn", framed(&nested.encode_to_vec()), &["3"]),
         ("/etcdserverpb.KV/Txn", framed(&clients::compares(129).encode_to_vec()), &["3"]),
         ("/etcdserverpb.KV/Txn", framed(&clients::deep(45)), &["0", "3"]),
-        // The deepest that is taken: in the log it lies deeper still, and every member has to read it there.
+        // At the depth limit. The log entry adds further nesting, and every member must still decode it.
         ("/etcdserverpb.KV/Txn", framed(&clients::deep(49)), &["0", "3"]),
         ("/etcdserverpb.KV/Txn", framed(&clients::deep(50)), &["0", "3"]),
         ("/etcdserverpb.KV/Txn", framed(&clients::deep(129)), &["13"]),
@@ -251,7 +250,7 @@ fn malformed_calls_are_refused() {
             let code = ward.block_on(clients::call(&member.client, path, body.clone()));
             assert!(
                 code.as_deref().is_some_and(|code| codes.contains(&code)),
-                "{path} with {} bytes ended with {code:?}",
+                "{path} with {} bytes returned status {code:?}",
                 body.len()
             );
         }
@@ -264,7 +263,7 @@ fn clients_that_do_not_finish_take_little() {
     let ward = Ward::open();
     let url = ward.member(0).client.clone();
     ward.block_on(async {
-        // Thousands of requests of which one half comes, and of large ones as well.
+        // Thousands of partially sent requests, some of them large.
         let mut client = clients::connect(&url).await;
         let (little, much) =
             (Bytes::from(vec![0, 0, 0, 1, 0, 10]), [&[0][..], &1_500_000_u32.to_be_bytes(), &vec![0; 900_000]].concat().into());
@@ -279,9 +278,9 @@ fn clients_that_do_not_finish_take_little() {
         tokio::time::sleep(Duration::from_secs(2)).await;
         open.iter().for_each(|request| request.abort());
     });
-    ward.check("five thousand halves", Leader::Same);
+    ward.check("5,000 partial requests", Leader::Same);
     ward.block_on(async {
-        // Requests that are taken back at once.
+        // Requests that are canceled immediately.
         for round in 0..20 {
             let mut client = clients::connect(&url).await;
             for n in 0..500 {
@@ -296,7 +295,7 @@ fn clients_that_do_not_finish_take_little() {
             }
         }
     });
-    ward.check("ten thousand requests taken back", Leader::Same);
+    ward.check("10,000 canceled requests", Leader::Same);
 }
 
 #[test]
@@ -304,12 +303,12 @@ fn who_asks_for_everything_and_reads_nothing_is_not_buffered_for() {
     let ward = Ward::open();
     let url = ward.member(0).client.clone();
     let held = ward.block_on(async {
-        let mut kv = KvClient::new(ward::connect(&url).await.expect("a member"));
+        let mut kv = KvClient::new(ward::connect(&url).await.expect("connect to member"));
         for n in 0..80 {
             let (key, value) = (format!("large/{n:02}").into(), vec![b'v'; 100 << 10].into());
-            kv.put(PutRequest { key, value, ..PutRequest::default() }).await.expect("a put");
+            kv.put(PutRequest { key, value, ..PutRequest::default() }).await.expect("put succeeds");
         }
-        // Some eight megabytes each: all at once on few connections, and nobody looks at an answer.
+        // Request about 8 MB per call, concurrently on a few connections, and never read the bodies.
         let mut held = Vec::new();
         for _ in 0..10 {
             let mut client = clients::connect(&url).await;
@@ -322,18 +321,18 @@ fn who_asks_for_everything_and_reads_nothing_is_not_buffered_for() {
         let mut refused = 0;
         let mut answers = Vec::new();
         for answer in held {
-            let answer = answer.await.expect("a task").expect("an answer");
+            let answer = answer.await.expect("join task").expect("receive response headers");
             refused += usize::from(answer.headers().contains_key("grpc-status"));
             answers.push(answer);
         }
-        println!("{refused} of {} were refused", answers.len());
+        println!("{refused} of {} requests were rejected", answers.len());
         assert!(refused > 0 && refused < answers.len());
         answers
     });
-    ward.check("answers that nobody reads", Leader::Same);
+    ward.check("unread responses", Leader::Same);
     drop(held);
-    // Once they are gone, others are served again.
-    wait("everything to be had again", || {
+    // Service resumes once the unread responses are dropped.
+    wait("a full range to succeed", || {
         let code = ward.block_on(clients::call(&url, "/etcdserverpb.KV/Range", clients::everything()));
         code.as_deref() == Some("0")
     });

@@ -1,14 +1,14 @@
-//! The commands `snapshot` and `restore` of a server's admin server.
+//! Client for the admin server's `snapshot` and `restore` commands.
 
 use super::Server;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-/// The superuser's login.
+/// Authorization header for the superuser.
 pub const SUPER: &str = "Authorization: digest super:super\r\n";
 
-/// An answer over HTTP; its status is 0 if none came.
+/// An HTTP response. The status is 0 if none was received.
 #[derive(Default)]
 pub struct Reply {
     pub status: u16,
@@ -26,7 +26,7 @@ impl Reply {
         serde_json::from_slice(&self.body).unwrap_or_else(|_| panic!("{}\n{}", self.head, String::from_utf8_lossy(&self.body)))
     }
 
-    /// It has this status, and an error with these words.
+    /// Asserts the status code and that the error message contains `expected`.
     #[track_caller]
     pub fn assert_refused(&self, status: u16, words: &str) {
         let said = self.json();
@@ -34,21 +34,21 @@ impl Reply {
     }
 }
 
-/// Sends a request to the admin server at `port` whose body is said to have `length` bytes, and has those of `body`.
+/// Sends a request to the admin server on `port`. `length` is the declared Content-Length, which may exceed the size of `body`.
 pub fn request(port: u16, line: &str, login: &str, length: usize, body: &[u8]) -> Reply {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("an admin server");
-    stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a socket");
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connect to admin server");
+    stream.set_read_timeout(Some(Duration::from_secs(60))).expect("set read timeout");
     let head = format!("{line} HTTP/1.0\r\n{login}Content-Type: application/octet-stream\r\nContent-Length: {length}\r\n\r\n");
-    stream.write_all(&[head.as_bytes(), body].concat()).expect("it listens");
+    stream.write_all(&[head.as_bytes(), body].concat()).expect("send request");
     if body.len() < length {
-        stream.shutdown(Shutdown::Write).expect("a socket");
+        stream.shutdown(Shutdown::Write).expect("shut down write half");
     }
     let mut all = Vec::new();
-    // Of a server that is killed, nothing comes.
+    // The read fails if the server is killed.
     let _ = stream.read_to_end(&mut all);
     let Some(end) = all.windows(4).position(|window| window == b"\r\n\r\n") else { return Reply::default() };
     let head = String::from_utf8_lossy(&all[..end]).into_owned();
-    Reply { status: head[9..12].parse().expect("a status"), head, body: all.split_off(end + 4) }
+    Reply { status: head[9..12].parse().expect("valid status code"), head, body: all.split_off(end + 4) }
 }
 
 /// Sends a snapshot to the admin server at `port`.
@@ -57,7 +57,7 @@ pub fn upload(port: u16, snapshot: &[u8]) -> Reply {
 }
 
 impl Server {
-    /// A snapshot's file.
+    /// Downloads a snapshot.
     #[track_caller]
     pub fn snapshot(&self) -> Vec<u8> {
         let reply = request(self.admin, "GET /commands/snapshot?streaming=true", SUPER, 0, &[]);
@@ -67,12 +67,12 @@ impl Server {
         reply.body
     }
 
-    /// Restores one, and tells its zxid.
+    /// Restores a snapshot and returns its zxid.
     #[track_caller]
     pub fn restore(&self, snapshot: &[u8]) -> i64 {
         let reply = upload(self.admin, snapshot);
         let said = reply.json();
         assert!(reply.status == 200 && said["command"] == "restore" && said["error"].is_null(), "{}: {said}", self.name);
-        said["last_zxid"].as_i64().expect("a zxid")
+        said["last_zxid"].as_i64().expect("last_zxid is an integer")
     }
 }

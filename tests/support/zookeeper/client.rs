@@ -37,12 +37,12 @@ impl Client {
     }
 
     fn open(port: u16, tls: Option<&Connector>, session_timeout: Duration, read_only: bool) -> Client {
-        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = Builder::new_current_thread().enable_all().build().expect("build runtime");
         let stream = runtime.block_on(async {
-            let socket = TcpStream::connect(("127.0.0.1", port)).await.expect("a server that listens");
-            socket.set_nodelay(true).expect("a socket");
+            let socket = TcpStream::connect(("127.0.0.1", port)).await.expect("connect to server");
+            socket.set_nodelay(true).expect("set TCP_NODELAY");
             match tls {
-                Some(tls) => tls.connect(socket, "127.0.0.1").await.expect("a handshake"),
+                Some(tls) => tls.connect(socket, "127.0.0.1").await.expect("TLS handshake"),
                 None => Stream::plain(socket),
             }
         });
@@ -52,16 +52,16 @@ impl Client {
         ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout, session: 0, password, read_only: Some(read_only) }
             .encode(&mut bytes);
         client.send_bytes(&bytes);
-        client.frame().expect("a session");
+        client.frame().expect("connect response");
         client
     }
 
-    /// That the connection has ended shows when an answer is missing.
+    /// Ignores write errors. A closed connection is detected when reading the reply.
     pub fn send_bytes(&mut self, bytes: &[u8]) {
         let _ = self.runtime.block_on(async { self.stream.write_all(bytes).await.and(self.stream.flush().await) });
     }
 
-    /// Sends from `bytes` for as long as the server reads, and leaves the rest.
+    /// Sends until the server stops reading, and leaves the remainder in `bytes`.
     pub fn send_until_blocked(&mut self, bytes: &mut BytesMut) {
         self.runtime.block_on(async { while let Ok(Ok(1..)) = timeout(BLOCKED_AFTER, self.stream.write_buf(bytes)).await {} });
     }
@@ -72,27 +72,27 @@ impl Client {
         self.send_bytes(&bytes);
     }
 
-    /// `None`: the connection has ended.
+    /// Reads the next frame. Returns `None` if the connection is closed.
     pub fn frame(&mut self) -> Option<Bytes> {
         loop {
-            if let Some(frame) = frame(&mut self.unread, 1 << 20).expect("frames") {
+            if let Some(frame) = frame(&mut self.unread, 1 << 20).expect("valid frame") {
                 return Some(frame);
             }
             self.unread.reserve(64 << 10);
             let read = self.runtime.block_on(async { timeout(PATIENCE, self.stream.read_buf(&mut self.unread)).await });
-            read.expect("an answer, or the end").ok().filter(|&read| read > 0)?;
+            read.expect("reply or EOF before timeout").ok().filter(|&read| read > 0)?;
         }
     }
 
     pub fn hear(&mut self, call: &RequestWithHeader) -> Option<FrameFromServer> {
-        Some(decode(&self.frame()?, |_| Some(call.op)).expect("a reply or an event"))
+        Some(decode(&self.frame()?, |_| Some(call.op)).expect("valid reply or watch event"))
     }
 
-    /// What comes next must be the answer to `call`.
+    /// Reads the next frame, which must be the reply to `call`.
     pub fn answer(&mut self, call: &RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
         match self.hear(call)? {
             FrameFromServer::Reply { xid, reply, .. } if xid == call.xid => Some(reply),
-            other => panic!("{other:?} in place of the answer to {call:?}"),
+            other => panic!("got {other:?} instead of the reply to {call:?}"),
         }
     }
 
@@ -102,7 +102,7 @@ impl Client {
     }
 
     pub fn write(&mut self, op: WriteOp) {
-        self.ask(RequestWithHeader::write(1, op)).expect("an answer").expect("a write that is done");
+        self.ask(RequestWithHeader::write(1, op)).expect("receive reply").expect("write succeeds");
     }
 
     pub fn version(&mut self, path: &str) -> Option<i32> {

@@ -1,4 +1,4 @@
-//! A load of writes, ephemerals, locks and watches, in a process of its own, that knows what it was promised.
+//! A self-checking workload of writes, ephemeral nodes, locks and watches, run in a separate process.
 
 use super::{Ensemble, python};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -10,15 +10,14 @@ pub struct Load {
 }
 
 impl Load {
-    /// Begins, against the servers of `ensemble`.
     pub fn start(ensemble: &Ensemble) -> Load {
         Load::start_on(&ensemble.hosts())
     }
 
     pub fn start_on(hosts: &str) -> Load {
         let mut command = python("load.py", &[hosts]);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("python3 runs");
-        let lines = BufReader::new(child.stdout.take().expect("piped"));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
+        let lines = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let mut load = Load { child, lines };
         assert_eq!(load.line(), "running");
         load
@@ -26,22 +25,22 @@ impl Load {
 
     fn line(&mut self) -> String {
         let mut line = String::new();
-        self.lines.read_line(&mut line).expect("the load's output");
+        self.lines.read_line(&mut line).expect("read workload output");
         line.trim_end().to_owned()
     }
 
-    /// Waits until a write was acknowledged that began from now on.
+    /// Waits until a write issued after this call is acknowledged.
     pub fn wait_progress(&mut self) {
-        writeln!(self.child.stdin.as_mut().expect("piped"), "progress").expect("the load reads");
+        writeln!(self.child.stdin.as_mut().expect("stdin is piped"), "progress").expect("write to workload");
         assert_eq!(self.line(), "progressed");
     }
 
-    /// Ends it; everything that it was promised must hold.
+    /// Stops the workload and asserts that its consistency checks passed.
     pub fn finish(mut self) {
         drop(self.child.stdin.take());
         let mut printed = String::new();
-        self.lines.read_to_string(&mut printed).expect("the load's output");
-        let status = self.child.wait().expect("an exit status");
+        self.lines.read_to_string(&mut printed).expect("read workload output");
+        let status = self.child.wait().expect("wait for workload");
         assert!(status.success(), "{printed}");
         println!("{}", printed.trim_end());
     }

@@ -1,4 +1,4 @@
-//! One server: its folder, its program, and what it says of itself in four letters.
+//! A single ZooKeeper server: its data directory, process and four-letter-word queries.
 
 use crate::support::{self, network, peer, tail, wait};
 use rustix::process::Signal;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// Whose program a server runs.
+/// The implementation that a server runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     Quorate,
@@ -29,21 +29,21 @@ pub struct Server {
     pub kind: Kind,
     pub name: String,
     pub client: u16,
-    /// The port of its admin server.
+    /// The admin server port.
     pub admin: u16,
-    /// Its dataDir.
+    /// The `dataDir`.
     pub dir: PathBuf,
-    /// How others name it in zoo.cfg; nothing if it is to stand alone.
+    /// This server's `server.N` line in zoo.cfg. Empty in standalone mode.
     pub line: String,
-    /// Its zoo.cfg.
+    /// Path of zoo.cfg.
     pub config: PathBuf,
     /// The initial content of zoo.cfg.
     template: String,
     log: PathBuf,
-    /// Of its process, from the next start on.
+    /// Environment variables for the next start.
     pub environment: Vec<(String, String)>,
     child: Option<Child>,
-    /// How often it was started.
+    /// Number of times the server has been started.
     pub starts: u32,
 }
 
@@ -59,8 +59,8 @@ impl Server {
     ) -> Server {
         let name = format!("z{id}");
         let dir = root.join(&name);
-        fs::create_dir_all(&dir).expect("a folder for the server");
-        fs::write(dir.join("myid"), id.to_string()).expect("a file myid");
+        fs::create_dir_all(&dir).expect("create data dir");
+        fs::write(dir.join("myid"), id.to_string()).expect("write myid");
         lines.push(format!("dataDir={}", dir.display()));
         lines.push(format!("clientPort={client}"));
         if !network::is_isolated() {
@@ -71,7 +71,7 @@ impl Server {
         let line = lines.iter().find(|line| line.starts_with(&own)).cloned().unwrap_or_default();
         let config = root.join(format!("{name}.cfg"));
         let template = lines.join("\n") + "\n";
-        fs::write(&config, &template).expect("a zoo.cfg");
+        fs::write(&config, &template).expect("write zoo.cfg");
         Server {
             kind,
             client,
@@ -89,7 +89,7 @@ impl Server {
     }
 
     pub fn spawn(&mut self) {
-        assert!(self.child.is_none(), "{} runs", self.name);
+        assert!(self.child.is_none(), "{} is already running", self.name);
         self.starts += 1;
         let command = match self.kind {
             Kind::Quorate => {
@@ -100,36 +100,37 @@ impl Server {
             Kind::Java393 => java("zookeeper-3.9.3", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
             Kind::Java380 => java("zookeeper-3.8.0", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
         };
-        let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
+        let log = File::options().create(true).append(true).open(&self.log).expect("open log file");
         let child = network::command(&self.name, command.get_program())
             .args(command.get_args())
             .envs(self.environment.iter().map(|(key, value)| (key, value)))
             .arg(&self.config)
             .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle"))
+            .stdout(log.try_clone().expect("clone log handle"))
             .stderr(log)
             .spawn()
-            .unwrap_or_else(|error| panic!("{} does not start: {error}", self.name));
+            .unwrap_or_else(|error| panic!("failed to spawn {}: {error}", self.name));
         self.child = Some(child);
     }
 
     /// Restores the initial zoo.cfg and deletes the dynamic configuration files, as a new container does.
     pub fn regenerate_config(&self) {
-        for file in fs::read_dir(self.config.parent().expect("a directory")).expect("a directory").flatten() {
+        for file in fs::read_dir(self.config.parent().expect("config has a parent dir")).expect("read config dir").flatten() {
             if file.file_name().to_string_lossy().starts_with(&format!("{}.cfg.", self.name)) {
-                fs::remove_file(file.path()).expect("a configuration file");
+                fs::remove_file(file.path()).expect("remove dynamic config file");
             }
         }
-        fs::write(&self.config, &self.template).expect("a zoo.cfg");
+        fs::write(&self.config, &self.template).expect("write zoo.cfg");
     }
 
-    /// Puts these lines in place of the list of servers, for the next start. The last line of a key counts.
+    /// Replaces all `server.N` lines in zoo.cfg with `lines`, which also override other settings with the same key. Applies at
+    /// the next start.
     pub fn set_list(&self, lines: &[String]) {
         let key = |line: &str| line.split('=').next().unwrap_or_default().to_owned();
-        let text = fs::read_to_string(&self.config).expect("a zoo.cfg");
+        let text = fs::read_to_string(&self.config).expect("read zoo.cfg");
         let others = text.lines().filter(|line| !line.starts_with("server.") && !lines.iter().any(|new| key(new) == key(line)));
         let text: Vec<&str> = others.chain(lines.iter().map(String::as_str)).collect();
-        fs::write(&self.config, text.join("\n") + "\n").expect("a zoo.cfg");
+        fs::write(&self.config, text.join("\n") + "\n").expect("write zoo.cfg");
     }
 
     pub fn is_running(&self) -> bool {
@@ -137,7 +138,7 @@ impl Server {
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.as_ref().expect("a running server").id()
+        self.child.as_ref().expect("server is running").id()
     }
 
     pub fn kill(&mut self) {
@@ -147,35 +148,35 @@ impl Server {
 
     pub(super) fn signal_kill(&mut self) {
         if let Some(child) = &mut self.child {
-            child.kill().expect("a signal");
+            child.kill().expect("kill server");
         }
     }
 
     pub(super) fn reap(&mut self) {
         if let Some(mut child) = self.child.take() {
-            child.wait().expect("an exit status");
+            child.wait().expect("wait for server");
         }
     }
 
-    /// Stops the server for a while. A thread that runs does so until the system has time to stop it, and may say a last word.
+    /// Sends SIGSTOP and waits for all threads to stop. Until the kernel stops it, a running thread can still send messages.
     pub fn pause(&self) {
         support::signal(self.pid(), Signal::STOP);
-        wait("all threads to stand still", || {
-            let threads = fs::read_dir(format!("/proc/{}/task", self.pid())).expect("a process").flatten();
+        wait("all threads to stop", || {
+            let threads = fs::read_dir(format!("/proc/{}/task", self.pid())).expect("list threads").flatten();
             let stat = |thread: fs::DirEntry| fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
             threads.map(stat).all(|stat| stat.rsplit(") ").next().is_some_and(|state| state.starts_with('T')))
         });
     }
 
-    /// Asks the server to stop and waits until it has.
+    /// Sends SIGTERM and waits for the server to exit.
     pub fn terminate(&mut self) {
         support::signal(self.pid(), Signal::TERM);
-        let child = self.child.as_mut().expect("a running server");
-        wait("the server to stop", || child.try_wait().expect("an exit status").is_some());
+        let child = self.child.as_mut().expect("server is running");
+        wait("the server to stop", || child.try_wait().expect("poll child process").is_some());
         self.child = None;
     }
 
-    /// Goes on with the same folder under another program. Does not wait until it serves.
+    /// Restarts on the same data directory with another implementation. Does not wait until the server is serving.
     pub fn restart_as(&mut self, kind: Kind) {
         if self.child.is_some() {
             self.terminate();
@@ -188,7 +189,7 @@ impl Server {
         format!("{}:{}", network::host(&self.name), self.client)
     }
 
-    /// The answer to a four-letter word.
+    /// Sends a four-letter word and returns the response.
     pub fn say(&self, word: &str) -> Option<String> {
         let mut stream = TcpStream::connect(self.address()).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
@@ -198,45 +199,45 @@ impl Server {
         Some(answer)
     }
 
-    /// leader, follower, observer or standalone; `None` if it does not serve.
+    /// Returns `leader`, `follower`, `observer` or `standalone`, or `None` if the server is not serving.
     pub fn mode(&self) -> Option<String> {
         Some(self.say("srvr")?.lines().find_map(|line| line.strip_prefix("Mode: "))?.to_owned())
     }
 
-    /// The value behind a key of `mntr`.
+    /// Returns the value of an `mntr` key.
     pub fn monitored(&self, key: &str) -> Option<String> {
         Some(self.say("mntr")?.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('\t'))?.to_owned())
     }
 
     pub fn wait_serving(&self) {
         wait(&format!("{} ({:?}) to serve", self.name, self.kind), || {
-            assert!(self.is_alive(), "{} ({:?}) ended; its log ends:\n{}", self.name, self.kind, self.end_of_log(3_000));
+            assert!(self.is_alive(), "{} ({:?}) exited; log tail:\n{}", self.name, self.kind, self.end_of_log(3_000));
             self.mode().is_some()
         });
     }
 
-    /// Whether the process that was started still runs. A zombie is one that ended.
+    /// Whether the process exists and is not a zombie.
     fn is_alive(&self) -> bool {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid())).unwrap_or_default();
         stat.rsplit(") ").next().is_some_and(|rest| !rest.is_empty() && !rest.starts_with('Z'))
     }
 
-    /// All that it logged, under whatever program.
+    /// Returns the log output of all runs, across implementations.
     pub fn log(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
-    /// Whether this Java server has met ZOOKEEPER-4394: a proposal came before NEWLEADER, and its COMMIT after it.
+    /// Whether this Java server hit ZOOKEEPER-4394: a proposal arrived before NEWLEADER, and its COMMIT after it.
     pub fn failed_at_an_open_proposal(&self) -> bool {
         self.log().contains(r#"because "pif" is null"#)
     }
 
-    /// Whether the first of its transaction logs is still there.
+    /// Whether the first transaction log file still exists.
     pub fn has_first_log(&self) -> bool {
         self.dir.join("version-2/log.100000001").exists()
     }
 
-    /// Whether these bytes are in one of its transaction logs.
+    /// Whether any transaction log contains `text`.
     pub fn has_logged(&self, text: &str) -> bool {
         let Ok(files) = fs::read_dir(self.dir.join("version-2")) else { return false };
         let logs = files
@@ -252,19 +253,19 @@ impl Server {
     }
 }
 
-/// A Java program with the classpath of `bundle` and `more`, small and quick to start.
+/// Builds a Java command with the classpath of `bundle` plus `extra_classpath`, tuned for low memory use and fast startup.
 pub fn java(bundle: &str, more: &[PathBuf], class: &str) -> Command {
-    let needed = |name: &str| peer(name).expect("checked by the test before it began");
+    let needed = |name: &str| peer(name).expect("Java and ZooKeeper are available");
     let folder = needed(bundle);
-    let jars = fs::read_to_string(folder.join("classpath")).expect("a file classpath");
+    let jars = fs::read_to_string(folder.join("classpath")).expect("read classpath file");
     let jars = jars.lines().map(|jar| folder.join(jar)).chain(more.iter().cloned());
     let mut command = Command::new(needed("java/bin/java"));
     command
         .args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.showDateTime=true"])
         .arg(format!("-XX:SharedArchiveFile={}", folder.join("classes.jsa").display()))
-        // Nobody asks Java's for its commands over HTTP, and a server that opens that port takes a third more of the processor to start.
+        // No test uses Java's admin server, and enabling it adds a third to the CPU time at startup.
         .arg("-Dzookeeper.admin.enableServer=false")
-        // Of a TRUNC it tells in a whisper.
+        // TRUNC is logged only at debug level.
         .arg("-Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.quorum.LearnerHandler=debug")
         .args(["-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS", "-cp"])
         .arg(jars.map(|jar| jar.display().to_string()).collect::<Vec<_>>().join(":"))

@@ -1,4 +1,4 @@
-//! Incidents of etcd clusters.
+//! Incidents in etcd clusters.
 
 use super::network::{self, Way, cut};
 use super::saboteur::Saboteur;
@@ -15,12 +15,12 @@ use std::time::Duration;
 
 const OURS: [Kind; 3] = [Kind::Quorate; 3];
 
-/// Where the members' journals are, of those that keep one.
+/// Returns the data directories of the Quorate members. Go members keep no journal.
 pub fn folders(cluster: &Cluster) -> Vec<PathBuf> {
     cluster.members.iter().filter(|member| member.kind == Kind::Quorate).map(|member| member.data_dir()).collect()
 }
 
-/// Does something to the leader and reads what is said of its end.
+/// Applies `incident` to the leader and checks that `quorate why` reports `causes`.
 pub fn tells(cluster: &mut Cluster, causes: &[Cause], incident: impl FnOnce(&mut Cluster, usize)) {
     let leader = chosen_leader(cluster);
     let writes = Writes::start(&["put", "load", "1", "--endpoints", &cluster.endpoints().join(",")]);
@@ -31,7 +31,7 @@ pub fn tells(cluster: &mut Cluster, causes: &[Cause], incident: impl FnOnce(&mut
     assert_part_is_true(causes, &name, &folders);
 }
 
-/// Another member leads in each variation, where all are ours.
+/// In an all-Quorate cluster, moves leadership to a member chosen by the variation. Returns the leader.
 fn chosen_leader(cluster: &Cluster) -> usize {
     let leader = cluster.leader();
     let chosen = (leader + drawn("leader", 3) as usize) % 3;
@@ -39,30 +39,29 @@ fn chosen_leader(cluster: &Cluster) -> usize {
         return leader;
     }
     try_to_move(cluster, leader, chosen);
-    // On a busy machine somebody else may lead.
+    // On a busy machine, a different member may have won.
     cluster.leader()
 }
 
 pub fn quorate(words: &[&str]) {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(words).output().expect("the binary runs");
+    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(words).output().expect("run quorate");
     assert!(output.status.success(), "{words:?}: {}", said(&output));
 }
 
-/// Somebody moves leadership.
 pub fn move_leader(cluster: &Cluster, leader: usize, to: usize) {
     let output = try_to_move(cluster, leader, to);
     assert!(output.status.success(), "{}", said(&output));
 }
 
-/// The same where somebody else may lead meanwhile.
+/// Like [`move_leader`], but tolerates failure, since the leader may have changed.
 pub fn try_to_move(cluster: &Cluster, leader: usize, to: usize) -> Output {
-    let target = format!("{:x}", cluster.members[to].status().expect("it runs").id);
+    let target = format!("{:x}", cluster.members[to].status().expect("member reports status").id);
     let mut etcdctl = Command::new(env!("CARGO_BIN_EXE_quorate"));
     etcdctl.arg0("etcdctl").args(["move-leader", &target, "--endpoints", &cluster.members[leader].client]);
-    etcdctl.output().expect("the binary runs")
+    etcdctl.output().expect("run etcdctl")
 }
 
-/// Stops a process for a while.
+/// Suspends a process temporarily with SIGSTOP.
 pub fn pause(pid: u32, seconds: u64) {
     signal(pid, Signal::STOP);
     while_it_lasts(seconds);
@@ -78,7 +77,7 @@ fn a_killed_leader() {
 fn a_leader_that_was_told_to_stop() {
     tells(&mut Cluster::start(&OURS), &[Cause::Stopped], |cluster, leader| {
         signal(cluster.members[leader].pid(), Signal::TERM);
-        wait("it to end", || cluster.members[leader].has_ended());
+        wait("the leader to exit", || cluster.members[leader].has_ended());
     });
 }
 
@@ -88,7 +87,7 @@ fn leadership_that_was_moved_by_hand() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_was_paused() {
     tells(&mut Cluster::start(&OURS), &[Cause::Paused], |cluster, leader| pause(cluster.members[leader].pid(), 4));
 }
@@ -100,7 +99,7 @@ fn a_leader_whose_disk_hangs() {
     let environment: Vec<(&str, &str)> = environment.iter().map(|(name, value)| (&name[..], &value[..])).collect();
     tells(&mut Cluster::start_with(&OURS, &[], &environment), &[Cause::HungDisk], |cluster, leader| {
         saboteur.hang_disk_of(cluster.members[leader].pid());
-        // Nobody notices before something is written.
+        // The stall is detected only on a write.
         quorate(&["put", "key", "value", "--endpoints", &cluster.members[(leader + 1) % 3].client]);
         while_it_lasts(3);
         saboteur.release_disks();
@@ -115,11 +114,11 @@ fn a_clock_that_was_set_changes_no_leader() {
     let mut cluster = Cluster::start_with(&OURS, &[], &environment);
     let (leader, folders) = (cluster.leader(), folders(&cluster));
     saboteur.set_clock_of(cluster.members[leader].pid(), 3_600);
-    wait("the jump to be told", || told(&folders).contains("clock jumped"));
+    wait("the clock jump to be reported", || told(&folders).contains("clock jumped"));
     assert_eq!(cluster.leader(), leader);
     let story = told(&folders);
-    assert_names(&[Cause::ClockSet], story.split("\n\n").last().expect("a story"), &folders);
-    // An hour later by its own clock, it is killed. The others' clocks say when.
+    assert_names(&[Cause::ClockSet], story.split("\n\n").last().expect("output has an explanation"), &folders);
+    // Kill the leader while its clock is an hour ahead. The other members' clocks date the event.
     cluster.members[leader].kill();
     assert_end_names(&[Cause::Killed], &cluster.members[leader].name, &folders);
 }
@@ -134,7 +133,7 @@ fn cut_off(way: Way, cause: Cause) {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_was_cut_off() {
     cut_off(Way::Both, Cause::Cut);
 }
@@ -145,13 +144,13 @@ fn a_leader_that_is_not_heard() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_hears_nothing() {
     cut_off(Way::Inward, Cause::Deaf);
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_whose_link_comes_and_goes() {
     let (mut cluster, network) = network::cluster(&OURS, &[]);
     tells(&mut cluster, &[Cause::Flapping], |_, leader| {
@@ -165,7 +164,7 @@ fn a_leader_whose_link_comes_and_goes() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_majority_that_was_lost() {
     let mut cluster = Cluster::start(&OURS);
     let (leader, folders) = (cluster.leader(), folders(&cluster));
@@ -173,14 +172,14 @@ fn a_majority_that_was_lost() {
         cluster.members[other].kill();
     }
     while_it_lasts(4);
-    assert_names(&[Cause::LostQuorum], told(&folders).split("\n\n").last().expect("a story"), &folders);
+    assert_names(&[Cause::LostQuorum], told(&folders).split("\n\n").last().expect("output has an explanation"), &folders);
     cluster.respawn_all();
     let name = &cluster.members[leader].name;
     assert_end_names(&[Cause::LostQuorum], name, &folders);
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn all_members_killed_at_once() {
     tells(&mut Cluster::start(&OURS), &[Cause::AllStopped], |cluster, _| {
         cluster.kill_all();
@@ -189,58 +188,58 @@ fn all_members_killed_at_once() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_was_removed() {
     tells(&mut Cluster::start(&OURS), &[Cause::Removed], |cluster, leader| {
         let member = &cluster.members[leader];
-        let id = format!("{:x}", member.status().expect("it runs").id);
+        let id = format!("{:x}", member.status().expect("member reports status").id);
         let mut etcdctl = Command::new(env!("CARGO_BIN_EXE_quorate"));
         let other = &cluster.members[(leader + 1) % 3].client;
         etcdctl.arg0("etcdctl").args(["member", "remove", &id, "--endpoints", other]);
-        // As in etcd, all members have to have been connected for five seconds.
-        wait("it to be removed", || etcdctl.output().expect("the binary runs").status.success());
+        // As in etcd, removal requires all members to have been connected for 5 s.
+        wait("the leader to be removed", || etcdctl.output().expect("run etcdctl").status.success());
     });
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_whose_disk_is_full() {
     let saboteur = Saboteur::new();
     let environment = saboteur.environment();
     let environment: Vec<(&str, &str)> = environment.iter().map(|(name, value)| (&name[..], &value[..])).collect();
     tells(&mut Cluster::start_with(&OURS, &[], &environment), &[Cause::FullDisk], |cluster, leader| {
         saboteur.fill_disk_of(cluster.members[leader].pid());
-        // The saboteur replaces the C library's `pwrite64`. Entries of 4 KiB or more are written by a raw `pwritev`, which it does not see.
+        // The injector intercepts libc's `pwrite64`. Entries of 4 KiB or more bypass it through a raw `pwritev`.
         let (other, value) = (cluster.members[(leader + 1) % 3].client.clone(), "x".repeat(4_000));
-        wait("its disk to be too small", || {
-            // One that is under way when the leader ends may fail.
+        wait("the leader to run out of disk space", || {
+            // A put that is in flight when the leader exits may fail.
             let put = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["put", "key", &value, "--endpoints", &other]).output();
-            put.expect("the binary runs");
+            put.expect("run quorate");
             cluster.members[leader].has_ended()
         });
     });
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_does_not_come_back_because_its_log_is_damaged() {
     tells(&mut Cluster::start(&OURS), &[Cause::Killed, Cause::Damaged], |cluster, leader| {
         quorate(&["put", "key", "value", "--endpoints", &cluster.members[leader].client]);
         quorate(&["put", "key", "other", "--endpoints", &cluster.members[leader].client]);
         let member = &mut cluster.members[leader];
         member.kill();
-        let log = fs::read_dir(member.data_dir().join("member/wal")).expect("its log").flatten().next().expect("a file").path();
-        let mut bytes = fs::read(&log).expect("its log");
-        let place = bytes.windows(5).position(|window| window == b"value").expect("what was put");
+        let log = fs::read_dir(member.data_dir().join("member/wal")).expect("list WAL directory").flatten().next().expect("WAL has a segment").path();
+        let mut bytes = fs::read(&log).expect("read segment");
+        let place = bytes.windows(5).position(|window| window == b"value").expect("segment contains the value");
         bytes[place] ^= 1;
-        fs::write(&log, bytes).expect("its log");
+        fs::write(&log, bytes).expect("corrupt segment");
         member.spawn();
-        wait("it to refuse", || member.has_ended());
+        wait("startup to fail", || member.has_ended());
     });
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn an_election_timeout_that_is_too_short_for_the_network() {
     let (mut cluster, network) = network::cluster(&OURS, &["--election-timeout=500", "--heartbeat-interval=50"]);
     tells(&mut cluster, &[Cause::SlowNetwork], |_, _| {

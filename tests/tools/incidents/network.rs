@@ -1,4 +1,4 @@
-//! Members that talk through a network of the test's own.
+//! Clusters whose peer traffic passes through the test proxy.
 
 use crate::etcd::under_load::chaos::proxy::{Door, Flow, Flows, MEMBERS, Network, OPEN};
 use crate::support::zookeeper::{Ensemble, Setup};
@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 pub type Pids = Arc<[AtomicU32; MEMBERS]>;
 
-/// Opens a port in front of `port`.
+/// Adds a proxy listener in front of `port` and returns the listener's port.
 fn door(doors: &mut Vec<Door>, member: usize, port: u16) -> u16 {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
-    let known = listener.local_addr().expect("a bound address").port();
+    let listener = TcpListener::bind(("127.0.0.1", 0)).expect("bind listener");
+    let known = listener.local_addr().expect("get local address").port();
     doors.push(Door { listener, port, member, of_peers: true });
     known
 }
 
-/// A cluster whose members reach each other through a network.
+/// Starts an etcd cluster behind the proxy.
 pub fn cluster(kinds: &[Kind; MEMBERS], flags: &[&str]) -> (Cluster, Network) {
     let (ports, pids, mut doors) = (free_ports(2 * MEMBERS), Pids::default(), Vec::new());
     let url = |port: u16| format!("http://127.0.0.1:{port}");
@@ -39,7 +39,7 @@ pub fn cluster(kinds: &[Kind; MEMBERS], flags: &[&str]) -> (Cluster, Network) {
     (cluster, network)
 }
 
-/// An ensemble whose servers reach each other through a network: each finds itself at its own ports, and all others behind a door.
+/// Starts an ensemble behind the proxy. Each server's configuration has real ports for itself and proxy ports for its peers.
 pub fn ensemble(kinds: &[zookeeper::Kind; MEMBERS], setup: &Setup<'_>) -> (Ensemble, Network) {
     let (mut ensemble, pids, mut doors) = (Ensemble::prepare(kinds, setup), Pids::default(), Vec::new());
     let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
@@ -49,7 +49,7 @@ pub fn ensemble(kinds: &[zookeeper::Kind; MEMBERS], setup: &Setup<'_>) -> (Ensem
         .map(|(member, line)| {
             let (name, place) = line.split_once('=').expect("server.N=…");
             let parts: Vec<&str> = place.split(':').collect();
-            let [quorum, election] = [parts[1], parts[2]].map(|port| door(&mut doors, member, port.parse().expect("a port")));
+            let [quorum, election] = [parts[1], parts[2]].map(|port| door(&mut doors, member, port.parse().expect("numeric port")));
             format!("{name}={}:{quorum}:{election}:{}", parts[0], parts[3])
         })
         .collect();
@@ -64,7 +64,7 @@ pub fn ensemble(kinds: &[zookeeper::Kind; MEMBERS], setup: &Setup<'_>) -> (Ensem
     (ensemble, network)
 }
 
-/// Which way a member is cut off.
+/// The traffic direction that a partition blocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Way {
     Both,
@@ -72,7 +72,8 @@ pub enum Way {
     Inward,
 }
 
-/// What `member` says, what it is told, or both is held back: as if packets were lost, no connection ends, none is refused, and none comes about.
+/// Blocks `member`'s peer traffic as if packets were dropped: connections are not closed, and new ones are neither refused nor
+/// established.
 pub fn cut(network: &Network, member: usize, way: Way) {
     let mut flows: Flows = OPEN;
     for other in (0..MEMBERS).filter(|&other| other != member) {

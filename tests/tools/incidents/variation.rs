@@ -1,6 +1,6 @@
-//! The same incidents, otherwise: another member is hit, it lasts longer, and clients write meanwhile.
+//! Randomizes incidents: the affected member, the duration, and whether clients write concurrently.
 //!
-//! `QUORATE_INCIDENTS_SEED` and the name of the test decide how. Without a seed all is as the tests say.
+//! The choices derive from `QUORATE_INCIDENTS_SEED` and the test name. Without a seed, tests run as written.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::process::{Command, Stdio};
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// A number below `sides`, 0 without a seed.
+/// Returns a deterministic number below `bound`, or 0 without a seed.
 pub fn drawn(what: &str, sides: u64) -> u64 {
     let Ok(seed) = std::env::var("QUORATE_INCIDENTS_SEED") else { return 0 };
     let mut hasher = DefaultHasher::new();
@@ -17,14 +17,14 @@ pub fn drawn(what: &str, sides: u64) -> u64 {
     hasher.finish() % sides
 }
 
-/// Clients that write one thing after the other for as long as this lives.
+/// A background write loop. Stops on drop.
 pub struct Writes {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Writes {
-    /// Runs this command of ours again and again, in every other variation.
+    /// In half of the variations, runs `quorate` with `args` repeatedly.
     pub fn start(words: &[&str]) -> Option<Writes> {
         if drawn("writes", 2) == 0 {
             return None;
@@ -35,9 +35,9 @@ impl Writes {
         let thread = std::thread::spawn(move || {
             while !stopped.load(Ordering::Relaxed) {
                 let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-                // Some of them fail while nobody leads.
+                // Writes fail while there is no leader.
                 let _ = command.args(&words).stdout(Stdio::null()).stderr(Stdio::null()).status();
-                std::thread::sleep(Duration::from_millis(50)); // the writer's pace, not a wait for anything
+                std::thread::sleep(Duration::from_millis(50)); // rate limit
             }
         });
         Some(Writes { stop, thread: Some(thread) })

@@ -1,4 +1,4 @@
-//! Incidents of ZooKeeper ensembles.
+//! Incidents in ZooKeeper ensembles.
 
 use super::etcd::pause;
 use super::network::{self, Way, cut};
@@ -12,21 +12,21 @@ use std::path::PathBuf;
 use std::process::Command;
 
 const OURS: [Kind; 3] = [Kind::Quorate; 3];
-/// A leader may be silent for a second.
+/// Followers time out after one second without a message from the leader.
 pub const QUICK: Setup<'_> = Setup { observers: 0, settings: &["syncLimit=5"], environment: &[] };
 
-/// Where the servers' journals are, of those that keep one.
+/// Returns the data directories of the Quorate servers. Java servers keep no journal.
 pub fn folders(ensemble: &Ensemble) -> Vec<PathBuf> {
     ensemble.servers.iter().filter(|server| !server.kind.is_java()).map(|server| server.dir.clone()).collect()
 }
 
-/// Does something to the leader and reads what is said of its end.
+/// Applies `incident` to the leader and checks that `quorate why` reports `causes`.
 pub fn tells(ensemble: &mut Ensemble, causes: &[Cause], incident: impl FnOnce(&mut Ensemble, usize)) {
     let leader = chosen_leader(ensemble);
     tells_of(ensemble, leader, causes, incident);
 }
 
-/// The same of a certain leader.
+/// Like [`check_incident`], for a given leader.
 fn tells_of(ensemble: &mut Ensemble, leader: usize, causes: &[Cause], incident: impl FnOnce(&mut Ensemble, usize)) {
     let writes = Writes::start(&["zk", "create", "/load-", "--sequential", "--servers", &ensemble.hosts()]);
     incident(ensemble, leader);
@@ -36,14 +36,14 @@ fn tells_of(ensemble: &mut Ensemble, leader: usize, causes: &[Cause], incident: 
     assert_part_is_true(causes, &name, &folders);
 }
 
-/// Another server leads in every other variation, where all are ours.
+/// In an all-Quorate ensemble, forces a leader change in half of the variations. Returns the leader.
 fn chosen_leader(ensemble: &mut Ensemble) -> usize {
     let leader = ensemble.leader();
     if drawn("leader", 2) == 0 || ensemble.servers.iter().any(|server| server.kind.is_java()) {
         return leader;
     }
     ensemble.servers[leader].terminate();
-    wait("another to lead", || ensemble.leader() != leader);
+    wait("a new leader", || ensemble.leader() != leader);
     ensemble.respawn_all();
     ensemble.leader()
 }
@@ -54,13 +54,13 @@ fn a_killed_leader() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_was_told_to_stop() {
     tells(&mut Ensemble::start(&OURS), &[Cause::Stopped], |ensemble, leader| ensemble.servers[leader].terminate());
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_was_paused() {
     tells(&mut Ensemble::start_with(&OURS, &QUICK), &[Cause::Paused], |ensemble, leader| {
         pause(ensemble.servers[leader].pid(), 5)
@@ -68,7 +68,7 @@ fn a_leader_that_was_paused() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_whose_disk_hangs() {
     let saboteur = Saboteur::new();
     let environment = saboteur.environment();
@@ -77,16 +77,16 @@ fn a_leader_whose_disk_hangs() {
     tells(&mut Ensemble::start_with(&OURS, &setup), &[Cause::HungDisk], |ensemble, leader| {
         saboteur.hang_disk_of(ensemble.servers[leader].pid());
         let other = ensemble.servers[(leader + 1) % 3].address();
-        // Nobody notices before something is written. Whether it is answered is another matter.
+        // The stall is detected only on a write, which need not succeed.
         let written = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["zk", "create", "/node", "--servers", &other]).output();
-        written.expect("the binary runs");
+        written.expect("run quorate");
         while_it_lasts(5);
         saboteur.release_disks();
     });
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_clock_that_was_set_changes_no_leader() {
     let saboteur = Saboteur::new();
     let environment = saboteur.environment();
@@ -94,13 +94,13 @@ fn a_clock_that_was_set_changes_no_leader() {
     let ensemble = Ensemble::start_with(&OURS, &Setup { environment: &environment, ..QUICK });
     let (leader, folders) = (ensemble.leader(), folders(&ensemble));
     saboteur.set_clock_of(ensemble.servers[leader].pid(), -3_600);
-    wait("the jump to be told", || told(&folders).contains("clock jumped"));
+    wait("the clock jump to be reported", || told(&folders).contains("clock jumped"));
     assert_eq!(ensemble.leader(), leader);
-    assert_names(&[Cause::ClockSet], told(&folders).split("\n\n").last().expect("a story"), &folders);
+    assert_names(&[Cause::ClockSet], told(&folders).split("\n\n").last().expect("output has an explanation"), &folders);
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn all_servers_killed_at_once() {
     tells(&mut Ensemble::start(&OURS), &[Cause::AllStopped], |ensemble, _| {
         ensemble.kill_all();
@@ -119,25 +119,25 @@ fn cut_off(way: Way, cause: Cause) {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_was_cut_off() {
     cut_off(Way::Both, Cause::Cut);
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_is_not_heard() {
     cut_off(Way::Outward, Cause::Mute);
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_that_hears_nothing() {
     cut_off(Way::Inward, Cause::Deaf);
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_whose_link_comes_and_goes() {
     let (mut ensemble, network) = network::ensemble(&OURS, &QUICK);
     let leader = ensemble.leader();
@@ -152,7 +152,7 @@ fn a_leader_whose_link_comes_and_goes() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_majority_that_was_lost() {
     let mut ensemble = Ensemble::start_with(&OURS, &QUICK);
     let (leader, folders) = (ensemble.leader(), folders(&ensemble));
@@ -160,7 +160,7 @@ fn a_majority_that_was_lost() {
         ensemble.servers[other].kill();
     }
     while_it_lasts(4);
-    assert_names(&[Cause::LostQuorum], told(&folders).split("\n\n").last().expect("a story"), &folders);
+    assert_names(&[Cause::LostQuorum], told(&folders).split("\n\n").last().expect("output has an explanation"), &folders);
     ensemble.respawn_all();
     assert_end_names(&[Cause::LostQuorum], &format!("server {}", leader + 1), &folders);
 }

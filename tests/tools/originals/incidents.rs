@@ -1,5 +1,5 @@
-//! Incidents of clusters in which Go etcd's or Java ZooKeeper's servers are, too. Those keep no journal: what became of them is known from the
-//! others.
+//! Incidents in clusters that include Go etcd or Java ZooKeeper servers. Those servers keep no journal, so their failures are
+//! inferred from the Quorate members' journals.
 
 use crate::etcd::under_load::chaos::proxy::OPEN;
 use crate::support::zookeeper::{Ensemble, Kind as Server, peers};
@@ -9,7 +9,7 @@ use crate::tools::incidents::network::{self, Way, cut};
 use crate::tools::incidents::{Cause, assert_end_names, while_it_lasts, zookeeper};
 use rustix::process::Signal;
 
-/// A cluster in which the member at `leader` leads.
+/// Starts a cluster led by the member at index `leader`.
 fn led_by(leader: usize, kinds: &[Kind; 3]) -> Option<Cluster> {
     peer("etcd-3.5.16/etcd")?;
     let cluster = Cluster::start(kinds);
@@ -18,7 +18,7 @@ fn led_by(leader: usize, kinds: &[Kind; 3]) -> Option<Cluster> {
 }
 
 fn hand_to(cluster: &Cluster, leader: usize) {
-    wait("it to lead", || {
+    wait("the leadership transfer", || {
         let now = cluster.leader();
         if now != leader {
             try_to_move(cluster, now, leader);
@@ -31,7 +31,7 @@ const TWO_OURS: [Kind; 3] = [Kind::Quorate, Kind::Quorate, Kind::Go];
 const TWO_OF_GO: [Kind; 3] = [Kind::Quorate, Kind::Go, Kind::Go];
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_of_go_that_was_killed() {
     let Some(mut cluster) = led_by(2, &TWO_OURS) else { return };
     etcd::tells(&mut cluster, &[Cause::Killed], |cluster, leader| cluster.members[leader].kill());
@@ -44,20 +44,20 @@ fn a_leader_of_go_that_was_paused() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_of_go_that_was_told_to_stop() {
     let Some(mut cluster) = led_by(2, &TWO_OURS) else { return };
     etcd::tells(&mut cluster, &[Cause::HandedOver], |cluster, leader| {
         signal(cluster.members[leader].pid(), Signal::TERM);
-        wait("it to end", || cluster.members[leader].has_ended());
+        wait("the leader to exit", || cluster.members[leader].has_ended());
     });
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_among_members_of_go_that_was_killed() {
     let Some(mut cluster) = led_by(0, &TWO_OF_GO) else { return };
-    // Nobody but itself keeps a journal: the story is there once it is back.
+    // Only the killed leader keeps a journal, so the explanation appears after it restarts.
     etcd::tells(&mut cluster, &[Cause::Killed], |cluster, leader| {
         cluster.members[leader].kill();
         while_it_lasts(3);
@@ -67,7 +67,7 @@ fn a_leader_among_members_of_go_that_was_killed() {
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_among_members_of_go_that_was_cut_off() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
@@ -81,38 +81,37 @@ fn a_leader_among_members_of_go_that_was_cut_off() {
     });
 }
 
-/// An ensemble that a Java server leads.
 fn led_by_java() -> Option<Ensemble> {
     if !peers() {
         return None;
     }
     let mut ensemble = Ensemble::start_with(&[Server::Quorate, Server::Quorate, Server::Java393], &zookeeper::QUICK);
     if ensemble.leader() != 2 {
-        // Of two with the same data the one with the greater number leads.
+        // With equal data, the server with the higher id wins the election.
         let leader = ensemble.leader();
         ensemble.servers[leader].terminate();
-        wait("Java's to lead", || ensemble.leader() == 2);
+        wait("the Java server to lead", || ensemble.leader() == 2);
         ensemble.respawn_all();
     }
     Some(ensemble)
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_of_java_that_was_killed() {
     let Some(mut ensemble) = led_by_java() else { return };
     zookeeper::tells(&mut ensemble, &[Cause::Ended], |ensemble, leader| ensemble.servers[leader].kill());
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_leader_of_java_that_was_paused() {
     let Some(mut ensemble) = led_by_java() else { return };
     zookeeper::tells(&mut ensemble, &[Cause::Paused], |ensemble, leader| pause(ensemble.servers[leader].pid(), 6));
 }
 
 #[test]
-#[ignore = "takes long: `cargo xtask prove` runs it"]
+#[ignore = "slow: run by `cargo xtask prove`"]
 fn a_majority_of_go_that_was_lost() {
     let Some(mut cluster) = led_by(0, &TWO_OF_GO) else { return };
     let folders = folders(&cluster);

@@ -1,4 +1,4 @@
-//! Linked under the names of the originals' clients, the binary prints what they print.
+//! When symlinked as `etcdctl` or `zkCli.sh`, the binary must match the upstream client's output.
 
 use crate::etcd::originals::etcdctl::side::{Side, Step, Wrong, differences_with, grant, step, typed};
 use crate::etcd::originals::etcdctl::{leases, upkeep};
@@ -9,30 +9,29 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The binary under another name.
 fn linked(folder: &Path, name: &str) -> std::path::PathBuf {
     let link = folder.join(name);
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &link).expect("a link");
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &link).expect("create symlink");
     link
 }
 
-/// Ours says more of what was wrong, and etcdctl prints its log, too: compared are the exit code, what was printed, and what a member said.
+/// Keeps only the exit code, stdout and server errors, because Quorate's client adds error details and etcdctl prints its log.
 fn essence(printed: &Printed) -> Printed {
     let told = |line: &&str| {
         !line.starts_with('{') && (line.contains("etcdserver: ") || line.contains("unhealthy") || line.starts_with("Failed to"))
     };
-    // Reasons on this side of the connection are in our own words, and what is before a member's words may differ.
+    // Client-side error details and error prefixes differ between the clients.
     let reason =
-        Regex::new(r"(failed to commit proposal: |endpoint \S+ \()(context deadline exceeded).*").expect("a good pattern");
+        Regex::new(r"(failed to commit proposal: |endpoint \S+ \()(context deadline exceeded).*").expect("valid regex");
     let own =
         |line: &str| reason.replace(line.trim_start_matches("Error: ").trim_start_matches("quorate: "), "$1$2").into_owned();
     let stderr: Vec<String> = printed.stderr.lines().filter(told).map(own).collect();
-    // After a wrong flag etcdctl prints its manual.
+    // etcdctl prints its usage after an invalid flag.
     let stdout = if printed.stdout.contains("GLOBAL OPTIONS:") { "" } else { printed.stdout.trim_end() };
     Printed { code: printed.code, stdout: stdout.to_owned(), stderr: stderr.join("\n") }
 }
 
-/// What people, probes and backup scripts run.
+/// Commands commonly used by operators, probes and backup scripts.
 fn everyday() -> Vec<Step> {
     let mut steps = vec![
         step("get nothing"),
@@ -178,10 +177,10 @@ fn compare(own: &Path, steps: &[Step], theirs: (&Path, &Side), ours: &Side, wron
 
 #[test]
 fn as_etcdctl_it_prints_what_etcdctl_prints() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let own = linked(folder.path(), "etcdctl");
     differences_with(&["3.5.16"], &[], |program, go, ours, wrong| {
-        // `check` is not built, and etcdctl breaks down when a transaction compares leases.
+        // `check` is not supported, and etcdctl crashes on a transaction that compares leases.
         let is_elsewhere = |step: &Step| step.arguments.iter().any(|word| word == "check" || word == "txn");
         compare(&own, &everyday(), (program, go), ours, wrong);
         for steps in [upkeep::hashes(), leases::leases(), upkeep::upkeep()] {
@@ -191,13 +190,13 @@ fn as_etcdctl_it_prints_what_etcdctl_prints() {
         let saved = folder.path().join("saved.db").display().to_string();
         let backup = [grant("unused", "lease grant 600"), step(&format!("snapshot save {saved}")), step("snapshot save")];
         compare(&own, &backup, (program, go), ours, wrong);
-        // Its own tool finds the file whole.
+        // Quorate's `etcdutl` accepts the saved snapshot.
         let status = Command::new(linked(folder.path(), "etcdutl")).args(["snapshot", "status", &saved, "-w", "json"]).output();
-        assert!(status.expect("the binary runs").status.success());
+        assert!(status.expect("run etcdutl").status.success());
     });
 }
 
-/// Lines that zkCli.sh is given, each as a command of its own.
+/// zkCli commands, each run in a separate invocation.
 const COMMANDS: &str = "\
 ls /
 create /cli data
@@ -250,7 +249,7 @@ deleteall /cli
 deleteall /cli
 ";
 
-/// Lines that are commands of one session, in which watches tell of something.
+/// zkCli commands that run in one session, so that watches fire.
 const SESSION: &str = "\
 create /s data
 create /s/a x
@@ -306,13 +305,14 @@ ls /
 /// Runs a client with `input`, and masks times and ids.
 fn ask(mut command: Command, server: &str, arguments: &[&str], input: &str) -> Printed {
     command.args(["-server", server]).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut client = command.spawn().expect("the client runs");
-    client.stdin.take().expect("it is piped").write_all(input.as_bytes()).expect("it reads");
-    let output = client.wait_with_output().expect("it ends");
+    let mut client = command.spawn().expect("spawn client");
+    client.stdin.take().expect("stdin is piped").write_all(input.as_bytes()).expect("write to stdin");
+    let output = client.wait_with_output().expect("wait for client");
     let masks = [(r"(?m)time = .*$", "time = T"), (r"0x[0-9a-f]+", "ID"), (r"127\.0\.0\.1:\d+", "SERVER")];
     let masked = |bytes: Vec<u8>| {
-        let text = String::from_utf8(bytes).expect("text");
-        // Java says so when it is told not to log; and that it is connected whenever it notices, between two lines of an answer, too.
+        let text = String::from_utf8(bytes).expect("UTF-8 output");
+        // The JVM echoes `JAVA_TOOL_OPTIONS`, and the client prints its connection event asynchronously, even in the middle of
+        // other output.
         let is_noise = |line: &&str| {
             line.is_empty()
                 || ["Picked up", "WATCHER::", "WatchedEvent state:SyncConnected type:None"]
@@ -322,7 +322,7 @@ fn ask(mut command: Command, server: &str, arguments: &[&str], input: &str) -> P
         let text: String = text.lines().filter(|line| !is_noise(line)).map(|line| line.to_owned() + "\n").collect();
         masks
             .iter()
-            .fold(text, |text, (mask, name)| Regex::new(mask).expect("a good pattern").replace_all(&text, *name).into_owned())
+            .fold(text, |text, (mask, name)| Regex::new(mask).expect("valid regex").replace_all(&text, *name).into_owned())
     };
     Printed { code: output.status.code(), stdout: masked(output.stdout), stderr: masked(output.stderr) }
 }
@@ -338,7 +338,7 @@ fn as_zkcli_it_prints_what_javas_client_prints() {
     if !peers() {
         return;
     }
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let own = linked(folder.path(), "zkCli.sh");
     let [theirs, ours] = [Kind::Quorate; 2].map(|kind| Ensemble::start(&[kind]));
     let mut wrong = String::new();
@@ -347,18 +347,18 @@ fn as_zkcli_it_prints_what_javas_client_prints() {
         let expected = ask(javas(), &theirs.hosts(), &words, "");
         let got = ask(Command::new(&own), &ours.hosts(), &words, "");
         if expected != got {
-            wrong += &format!("=== {line}\n=== Java: {expected}\n=== ours: {got}\n");
+            wrong += &format!("=== {line}\n=== Java: {expected}\n=== Quorate: {got}\n");
         }
     }
     assert!(wrong.is_empty(), "{wrong}");
 }
 
-/// What happened is told by a thread of its own in Java: before, after or within the answer to what caused it.
+/// Separates watch events from command output. Java prints events from another thread, so their position varies.
 fn apart(printed: &Printed) -> (Vec<String>, Vec<String>, String) {
     let (mut events, answers): (Vec<String>, Vec<String>) =
         printed.stdout.lines().map(str::to_owned).partition(|line| line.starts_with("WatchedEvent"));
     events.sort();
-    // Of itself each says something else.
+    // The clients' banners differ.
     let answers = answers.into_iter().filter(|line| !line.starts_with("JLine"));
     (answers.collect(), events, printed.stderr.clone())
 }
@@ -368,7 +368,7 @@ fn a_session_of_zkcli_is_the_same_with_either_client_and_either_server() {
     if !peers() {
         return;
     }
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let own = linked(folder.path(), "zkCli.sh");
     for kind in [Kind::Quorate, Kind::Java393] {
         let [theirs, ours] = [kind; 2].map(|kind| Ensemble::start(&[kind]));

@@ -1,4 +1,4 @@
-//! Snapshots that operators take from a server over HTTP and bring to another: Java's to ours, and ours to Java's.
+//! Snapshot and restore through the admin server, between Java and Quorate in both directions.
 
 use crate::support::wait;
 use crate::support::zookeeper::admin::{SUPER, request, upload};
@@ -32,7 +32,7 @@ fn snapshots_go_from_java_to_quorate_and_back() {
             let reply = request(server.admin, line, login, body.len(), body.as_bytes());
             let mut said = reply.json();
             if reply.status == 500 {
-                // Java does not say why.
+                // Java's error message omits the reason.
                 said["error"].take();
             }
             (reply.status, ["last_zxid", "snapshot_size"].map(|name| reply.header(name).is_some()), said)
@@ -40,7 +40,7 @@ fn snapshots_go_from_java_to_quorate_and_back() {
         assert_eq!(of_ours, of_java, "{line} {login}");
     }
 
-    // The list of servers is each one's own.
+    // Skip the config node, which differs between the ensembles.
     let assert_same = |ours: &Ensemble| run_python("tree.py", &["--no-config", &java.address(), &ours.hosts()]);
     ours.servers[0].restore(&java.snapshot());
     assert_same(&ours);
@@ -48,7 +48,8 @@ fn snapshots_go_from_java_to_quorate_and_back() {
     java.restore(&ours.servers[1].snapshot());
     assert_same(&ours);
 
-    // Java goes on with a folder in which a snapshot was restored. Beside it there is no other restore.
+    // Java can start from a data directory into which a snapshot was restored. Further restores are rejected while a Java server
+    // is a member.
     ours.servers[0].restart_as(Kind::Java393);
     ours.wait_serving();
     let snapshot = ours.servers[1].snapshot();

@@ -1,5 +1,5 @@
-//! Clients that know nothing of Quorate, unchanged against three of its servers: kazoo, zkCli and Curator.
-//! Each must also succeed against Java, and print the same.
+//! Runs unmodified kazoo, zkCli and Curator against three Quorate servers. Each must also succeed against Java, with the same
+//! output.
 
 use crate::support::peer;
 use crate::support::zookeeper::{Ensemble, Kind, java, peers, python, succeeded};
@@ -7,14 +7,14 @@ use regex::Regex;
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
-/// Runs what `client` makes of the addresses against an ensemble of each kind.
+/// Runs `client` against a Java ensemble and a Quorate ensemble, and compares the output.
 pub fn both_print_the_same(name: &str, client: impl Fn(&Ensemble) -> String) {
     let [theirs, ours] = [Kind::Java393, Kind::Quorate].map(|kind| client(&Ensemble::start(&[kind; 3])));
-    assert!(theirs == ours, "{name} prints with Java:\n{theirs}\nand with Quorate:\n{ours}");
+    assert!(theirs == ours, "{name} output with Java:\n{theirs}\nwith Quorate:\n{ours}");
 }
 
 pub fn run(name: &str, mut command: Command) -> String {
-    succeeded(name, &command.output().expect("the client runs"))
+    succeeded(name, &command.output().expect("run client"))
 }
 
 fn recipes(ensemble: &Ensemble) -> String {
@@ -22,12 +22,12 @@ fn recipes(ensemble: &Ensemble) -> String {
 }
 
 fn curator(ensemble: &Ensemble) -> String {
-    let mut command = java("curator-5.7.1", &[peer("curator-check").expect("checked before")], "CuratorCheck");
+    let mut command = java("curator-5.7.1", &[peer("curator-check").expect("curator-check is installed")], "CuratorCheck");
     command.arg(ensemble.hosts());
     run("CuratorCheck", command)
 }
 
-/// What a user types.
+/// Input for zkCli.
 const COMMANDS: &str = r#"
 ls /
 create /cli data
@@ -86,30 +86,30 @@ fn command_line(ensemble: &Ensemble) -> String {
     let output = typed(command, COMMANDS);
     let mut printed = succeeded("zkCli", &output);
     let masks = [
-        // Another thread prints each event in two parts, at any moment: also in the middle of a line.
+        // Another thread prints each event in two parts, possibly in the middle of a line.
         (r"\nWATCHER::\n", ""),
         (r"\nWatchedEvent.*\n", ""),
         (r"0x[0-9a-f]+", "HEX"),
         (r"(?m)^([cm]time) = .*$", "$1 = TIME"),
         (r"127\.0\.0\.1:\d+(:\d+)?", "ADDRESS"),
-        // Sets, printed in the order of their hashes.
+        // Sets are printed in hash order.
         (r"(?m)^\[.*\]$", "LIST"),
         (r"(?m)^server\.\d.*$", "SERVER"),
     ];
     for (pattern, replacement) in masks {
-        printed = Regex::new(pattern).expect("a good pattern").replace_all(&printed, replacement).into_owned();
+        printed = Regex::new(pattern).expect("valid regex").replace_all(&printed, replacement).into_owned();
     }
     format!("{printed}\n{}", complaints(&output))
 }
 
-/// What zkCli makes of these lines.
+/// Runs zkCli with `lines` on stdin.
 pub fn typed(mut command: Command, lines: &str) -> Output {
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("zkCli runs");
-    child.stdin.take().expect("piped").write_all(lines.as_bytes()).expect("zkCli reads");
-    child.wait_with_output().expect("zkCli ends")
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zkCli");
+    child.stdin.take().expect("piped").write_all(lines.as_bytes()).expect("write to stdin");
+    child.wait_with_output().expect("wait for zkCli")
 }
 
-/// What it complained of, without the log lines among that.
+/// Returns stderr without log lines.
 pub fn complaints(output: &Output) -> String {
     let is_log =
         |line: &&str| line.starts_with('[') || line.starts_with('\t') || line.chars().next().is_none_or(|c| c.is_ascii_digit());

@@ -1,18 +1,18 @@
-//! `quorate zk` beside its everyday commands: access lists, quotas, several writes at once, and the list of servers. It prints the same with
-//! Java's servers and with ours.
+//! Advanced `quorate zk` commands: ACLs, quotas, multi and reconfig. The output must be the same against Java and Quorate
+//! servers.
 
 use crate::support::said;
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers};
 use std::process::Command;
 
-/// Exit code, standard output and standard error.
+/// Runs `quorate zk` and returns its exit code, stdout and stderr.
 fn zk(hosts: &str, words: &[&str]) -> (Option<i32>, String, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(words).args(["--servers", hosts]).output();
-    let output = output.expect("the binary runs");
+    let output = output.expect("run quorate");
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned(), said(&output))
 }
 
-/// Each with its exit code, and with what is in its output or its complaint.
+/// Arguments, expected exit code, and text expected in stdout or stderr.
 const STEPS: [(&[&str], i32, &str); 26] = [
     (&["create", "/a", "x", "--acl", "world:anyone:cdrwa"], 0, "/a\n"),
     (&["acl", "set", "/a", "world:anyone:r", "digest:bob:hash=:cdrwa,ip:127.0.0.1:cdrwa"], 0, ""),
@@ -70,7 +70,7 @@ fn the_list_of_servers_is_shown_and_changed() {
     let ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &["reconfigEnabled=true"], ..Setup::default() });
     let hosts = ensemble.servers[0].address();
     let (_, before, _) = zk(&hosts, &["config"]);
-    let version = before.trim_end().rsplit("version=").next().expect("a version");
+    let version = before.trim_end().rsplit("version=").next().expect("config has a version");
     assert!(before.contains("server.3=") && i64::from_str_radix(version, 16).is_ok(), "{before}");
     let (code, _, complaint) = zk(&hosts, &["reconfig", "--remove", "3"]);
     assert!(code == Some(1) && complaint.contains("not allowed"), "{complaint}");
@@ -80,14 +80,14 @@ fn the_list_of_servers_is_shown_and_changed() {
     let (code, _, complaint) = zk(&hosts, &["reconfig", "--remove", "2", "--version", version, admin]);
     assert!(code == Some(1) && complaint.contains("another version"), "{complaint}");
 
-    // All servers, from a file as `config` prints it.
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    // Replace the whole membership from a file in the format that `config` prints.
+    let folder = tempfile::tempdir().expect("create temp dir");
     let file = folder.path().join("servers");
-    std::fs::write(&file, &before).expect("a file");
-    let file = file.to_str().expect("plain letters");
+    std::fs::write(&file, &before).expect("write file");
+    let file = file.to_str().expect("UTF-8 path");
     let (code, again, complaint) = zk(&hosts, &["reconfig", "--file", file, admin]);
     assert!(code == Some(0) && again.contains("server.3="), "{again}{complaint}");
-    std::fs::write(file, "tickTime=1\n").expect("a file");
+    std::fs::write(file, "tickTime=1\n").expect("write file");
     let (code, _, complaint) = zk(&hosts, &["reconfig", "--file", file, admin]);
     assert!(code == Some(1) && complaint.contains("line 1: tickTime: should be server.N"), "{complaint}");
 }

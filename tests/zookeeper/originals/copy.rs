@@ -1,4 +1,4 @@
-//! `quorate zk copy` between Java's ensembles and ours, in both directions.
+//! `quorate zk copy` between Java and Quorate ensembles, in both directions.
 
 use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, peers, run_python};
 use crate::support::{said, signal};
@@ -13,7 +13,7 @@ fn copy(from: &str, to: &str, options: &[&str]) -> Command {
 }
 
 fn run(from: &str, to: &str, options: &[&str]) -> Output {
-    copy(from, to, options).output().expect("the binary runs")
+    copy(from, to, options).output().expect("run quorate")
 }
 
 fn zk(hosts: &str, words: &[&str]) -> Output {
@@ -22,10 +22,10 @@ fn zk(hosts: &str, words: &[&str]) -> Output {
         .args(words)
         .args(["--servers", hosts])
         .output()
-        .expect("the binary runs")
+        .expect("run quorate")
 }
 
-/// What was printed, if all went well.
+/// Asserts success and returns stdout.
 fn printed(output: &Output) -> String {
     assert!(output.status.success(), "{}{}", String::from_utf8_lossy(&output.stdout), said(output));
     String::from_utf8_lossy(&output.stdout).into_owned()
@@ -51,11 +51,11 @@ fn a_tree_arrives_whole() {
         println!("{}", run_python("copied.py", &["compare", &from, &to]).trim_end());
         let quotas = printed(&zk(&target.hosts(), &["quota", "list"]));
         assert!(quotas.contains("/moved/here/queue") && quotas.contains("5000"), "{quotas}");
-        // Sequential names go on where they were.
+        // Sequence counters are preserved.
         let next = printed(&zk(&target.hosts(), &["create", "-s", "/moved/here/queue/item-"]));
         assert_eq!(next, "/moved/here/queue/item-0000000012\n");
 
-        // Without a password the guarded node cannot be read: it is named, and all others are there.
+        // Without credentials, the protected node is reported as not copied, and all other nodes are copied.
         let partly = run(&from, &format!("{}/partly", target.hosts()), &[]);
         assert_eq!(partly.status.code(), Some(1));
         assert!(said(&partly).contains("1 node was not copied") && said(&partly).contains("/guarded: "), "{}", said(&partly));
@@ -63,7 +63,7 @@ fn a_tree_arrives_whole() {
     }
 }
 
-/// Writers go on, and a server of each ensemble dies.
+/// Writes continue during the copy, and one server of each ensemble is killed.
 #[test]
 fn what_changes_meanwhile_arrives_too() {
     if !peers() {
@@ -73,13 +73,13 @@ fn what_changes_meanwhile_arrives_too() {
     let mut load = Load::start(&source);
     load.wait_progress();
     let mut command = copy(&source.hosts(), &target.hosts(), &[SUPER, "--follow"]);
-    let mut copy = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");
+    let mut copy = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk copy");
     let mut errors = BufReader::new(copy.stderr.take().expect("piped"));
     let mut line = String::new();
-    errors.read_line(&mut line).expect("a line");
+    errors.read_line(&mut line).expect("read stderr");
     assert!(line.contains("copying what changes, until Ctrl-C"), "{line}");
     load.wait_progress();
-    // Clients ask the first one first.
+    // Clients connect to the first server first.
     source.servers[0].kill();
     target.servers[0].kill();
     load.wait_progress();
@@ -88,7 +88,7 @@ fn what_changes_meanwhile_arrives_too() {
     load.wait_progress();
     load.finish();
     signal(copy.id(), Signal::INT);
-    let output = copy.wait_with_output().expect("it ends");
+    let output = copy.wait_with_output().expect("wait for zk copy");
     println!("{}", printed(&output).trim_end());
     println!("{}", run_python("copied.py", &["compare", &source.hosts(), &target.hosts()]).trim_end());
 }
@@ -133,7 +133,7 @@ fn nothing_is_replaced_or_deleted_unless_it_is_asked_for() {
     }
 }
 
-/// A target that takes less than the source does says so by closing connections.
+/// A target with a lower size limit than the source rejects a node by closing the connection.
 #[test]
 fn what_the_target_does_not_take_is_named() {
     let source = Ensemble::start(&[Kind::Quorate]);

@@ -1,10 +1,10 @@
-//! The same operations, errors included, against Java ZooKeeper 3.9.3 and Quorate: every field of every answer is equal.
+//! Runs the same valid and invalid operations against Java ZooKeeper 3.9.3 and Quorate, and compares every field of every reply.
 //!
-//! What is asked is in `tests/zookeeper/kazoo/topic_*.py`, a topic a file; nothing is known here of what Java answers.
+//! The requests are in `tests/zookeeper/kazoo/topic_*.py`, one topic per file. No expected replies are hard-coded.
 
 use crate::support::zookeeper::{Ensemble, Kind, peers, run_python};
 
-/// The last is for one server alone: to a write that is cut short, a Java follower never gives an answer.
+/// The last topic runs only against a standalone server, because a Java follower never replies to a truncated write.
 const TOPICS: [&str; 9] = ["nodes", "multi", "acl", "watches", "sessions", "quotas", "words", "nulls", "frames"];
 
 fn topics(servers: usize) -> &'static [&'static str] {
@@ -13,7 +13,7 @@ fn topics(servers: usize) -> &'static [&'static str] {
 
 fn transcripts(kind: Kind, servers: usize) -> Vec<String> {
     let ensemble = Ensemble::start(&vec![kind; servers]);
-    // The followers first, the leader last: most requests are forwarded, and sessions move to the leader.
+    // Put the leader last, so that most requests are forwarded and sessions move to the leader.
     let mut addresses: Vec<String> = ensemble.servers.iter().map(|server| server.address()).collect();
     if servers > 1 {
         addresses.rotate_left(ensemble.leader() + 1);
@@ -25,10 +25,10 @@ fn transcripts(kind: Kind, servers: usize) -> Vec<String> {
     topics(servers).iter().map(ask).collect()
 }
 
-/// The lines that differ, in the order of both.
+/// Returns a line diff of two transcripts.
 pub fn differences(theirs: &str, ours: &str) -> String {
     let (theirs, ours): (Vec<&str>, Vec<&str>) = (theirs.lines().collect(), ours.lines().collect());
-    // common[i][j]: how many lines the two share from lines i and j on.
+    // `common[i][j]` is the length of the longest common subsequence of `theirs[i..]` and `ours[j..]`.
     let mut common = vec![vec![0_u32; ours.len() + 1]; theirs.len() + 1];
     for i in (0..theirs.len()).rev() {
         for j in (0..ours.len()).rev() {
@@ -77,9 +77,8 @@ fn three_servers_answer_as_java_does() {
     compare(3);
 }
 
-/// What is compared must not depend on the moment: Java says the same twice.
 #[test]
-#[ignore = "about the list of operations and not about Quorate: to be run when it grows"]
+#[ignore = "validates the test operations, not Quorate: run after adding any"]
 fn java_answers_as_java_does() {
     if !peers() {
         return;

@@ -1,5 +1,6 @@
-//! Every acknowledged write outlives the death of all servers at once, and so do sessions: on the real disk, where the page cache
-//! survives the process, and on a disk that keeps unsynced writes in process memory, where kill -9 is a power failure.
+//! Sessions and acknowledged writes must survive a simultaneous crash of all servers. Runs on the real disk, where the page cache
+//! outlives the process, and on a test disk that buffers unsynced writes in process memory, so that SIGKILL simulates a power
+//! failure.
 
 use crate::support::count;
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers, python};
@@ -11,20 +12,20 @@ fn acknowledged_writes_survive(kind: Kind, kills: u32, environment: &[(&str, &st
     if !peers() {
         return;
     }
-    // Snapshots are taken under load, too: what they hold and what the log holds must fit.
+    // Take snapshots under load, to check that they are consistent with the transaction log.
     let setup = Setup { settings: &["snapCount=2000"], environment, ..Setup::default() };
     let mut ensemble = Ensemble::start_with(&[kind; 3], &setup);
     let addresses: Vec<String> = ensemble.servers.iter().map(|server| server.address()).collect();
     let mut command = python("survivors.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>());
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("python3 runs");
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
     let mut said = BufReader::new(child.stdout.take().expect("piped")).lines();
     let mut tell = |word: &str| {
-        writeln!(child.stdin.as_mut().expect("piped"), "{word}").expect("the clients listen");
-        said.next().unwrap_or_else(|| panic!("the clients failed; see above")).expect("a line")
+        writeln!(child.stdin.as_mut().expect("piped"), "{word}").expect("send command to clients");
+        said.next().unwrap_or_else(|| panic!("the clients failed; see above")).expect("read client output")
     };
     for round in 0..kills {
         assert_eq!(tell("load"), "loading");
-        // Die at another moment each time.
+        // Vary the time of the crash between rounds.
         std::thread::sleep(Duration::from_millis(300 + u64::from(round) * 137 % 700));
         ensemble.kill_all();
         ensemble.respawn_all();
@@ -32,7 +33,7 @@ fn acknowledged_writes_survive(kind: Kind, kills: u32, environment: &[(&str, &st
         println!("round {round}: {checked} writes");
     }
     drop(child.stdin.take());
-    assert!(child.wait().expect("an exit status").success());
+    assert!(child.wait().expect("wait for clients").success());
 }
 
 #[test]
@@ -45,9 +46,9 @@ fn acknowledged_writes_survive_a_power_failure_of_all() {
     acknowledged_writes_survive(Kind::Quorate, count("QUORATE_KILLS", 5), &[("QUORATE_TEST_DISK", "lossy")]);
 }
 
-/// What is asked for is what Java keeps.
+/// Confirms that the test requires no more than Java guarantees.
 #[test]
-#[ignore = "about the scenarios and not about Quorate: to be run when they change"]
+#[ignore = "validates the scenarios, not Quorate: run after changing them"]
 fn java_alone() {
     acknowledged_writes_survive(Kind::Java393, 2, &[]);
 }

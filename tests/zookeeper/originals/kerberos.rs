@@ -1,4 +1,5 @@
-//! Logins with Kerberos, from Java's jaas.conf and with a real KDC: clients at both kinds of servers, and both kinds in one ensemble.
+//! Kerberos authentication with Java's jaas.conf and a real KDC, for clients of both implementations and between the servers of a
+//! mixed ensemble.
 
 use super::differential::differences;
 use crate::support::realm::{Realm, section};
@@ -12,7 +13,7 @@ use std::time::{Duration, Instant};
 
 const SERVICE: &str = "zookeeper/localhost";
 const USERS: [&str; 3] = ["bob", "app/host", "boss/admin"];
-/// Each server of an ensemble has a host and a principal of its own.
+/// One host and principal per server.
 const SERVERS: [&str; 3] = ["zk/127.0.0.1", "zk/127.0.0.2", "zk/127.0.0.3"];
 const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 const BETWEEN_SERVERS: [&str; 4] = [
@@ -39,20 +40,20 @@ fn standalone(realm: &Realm, kind: Kind, settings: &[&str]) -> Ensemble {
 
 fn transcript(realm: &Realm, ensemble: &Ensemble, topic: &str) -> String {
     let mut client = python("differential.py", &[topic, &ensemble.hosts()]);
-    succeeded(topic, &realm.join(&mut client).env("TICKETS", realm.file("")).output().expect("python3 runs"))
+    succeeded(topic, &realm.join(&mut client).env("TICKETS", realm.file("")).output().expect("run python3"))
 }
 
-/// What zkCli prints of who it is, with this section of jaas.conf.
+/// Runs zkCli's `whoami` with the given jaas.conf section.
 fn whoami(realm: &Realm, ensemble: &Ensemble, jaas: &str) -> String {
     let mut environment = realm.environment("client", jaas);
     environment[0].1 += &format!(" -Dzookeeper.server.principal={SERVICE}");
     let mut client = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
     client.envs(environment).args(["-server", &ensemble.hosts(), "whoami"]).stdin(Stdio::null());
-    let output = client.output().expect("zkCli runs");
+    let output = client.output().expect("run zkCli");
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
-/// Both kinds answer alike. Returns what they said, and ours, which still runs.
+/// Asserts that Java and Quorate produce the same transcript. Returns it with the running Quorate server.
 fn both_say_the_same(realm: &Realm, settings: &[&str], topic: &str) -> (String, Ensemble) {
     let theirs = transcript(realm, &standalone(realm, Kind::Java393, settings), topic);
     let ensemble = standalone(realm, Kind::Quorate, settings);
@@ -88,7 +89,7 @@ fn who_has_to_show_a_ticket_is_served_only_then_also_with_a_new_key() {
     let (said, ensemble) = both_say_the_same(&realm, &settings, "kerberos_required");
     assert!(said.contains("no ticket: sasl: -124"), "{said}");
 
-    // The service gets a new key while the server runs, and bob a ticket for that.
+    // Rotate the service key while the server runs, then get bob a ticket for the new key.
     realm.new_key(SERVICE, &realm.keytab(SERVICE));
     let from_cache = |cache: &str| section("Client", &format!("useTicketCache=true doNotPrompt=true ticketCache=\"{cache}\""));
     let printed = whoami(&realm, &ensemble, &from_cache(&realm.kinit("bob")));
@@ -97,25 +98,25 @@ fn who_has_to_show_a_ticket_is_served_only_then_also_with_a_new_key() {
     assert!(printed.contains("state:AuthFailed") && !printed.contains("\nip: "), "{printed}");
 }
 
-/// Java takes the claimed name here.
+/// Java accepts the claimed identity in this case.
 #[test]
 fn a_principal_that_no_rule_fits_is_not_who_it_claims_to_be() {
     let Some(realm) = realm_of_clients() else { return };
     let ensemble = standalone(&realm, Kind::Quorate, &["security.auth_to_local=RULE:[2:$1]", "superUser=boss/admin@HOME.TEST"]);
     let said = transcript(&realm, &ensemble, "kerberos");
-    let who = said.lines().find(|line| line.starts_with("bob, who claims to be another: who")).expect("it asks");
+    let who = said.lines().find(|line| line.starts_with("bob, who claims to be another: who")).expect("transcript has the whoami line");
     assert!(who.contains("bob@HOME.TEST") && !who.contains("boss") && !who.contains("super"), "{who}");
 }
 
-/// A client that has a session and has sent this token.
+/// Opens a session and sends `token` in a SASL request.
 fn shows(server: &Server, token: &[u8]) -> TcpStream {
     let sized = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
-    let mut client = TcpStream::connect(server.address()).expect("it listens");
-    client.set_read_timeout(Some(Duration::from_secs(20))).expect("a socket");
+    let mut client = TcpStream::connect(server.address()).expect("connect to server");
+    client.set_read_timeout(Some(Duration::from_secs(20))).expect("set read timeout");
     let greeting = [&[0; 12][..], &60_000_u32.to_be_bytes(), &[0; 8], &sized(&[0; 16]), &[0]].concat();
-    client.write_all(&sized(&greeting)).and_then(|()| client.read_exact(&mut [0; 41])).expect("a session");
+    client.write_all(&sized(&greeting)).and_then(|()| client.read_exact(&mut [0; 41])).expect("establish session");
     let (xid, sasl) = (1_u32.to_be_bytes(), 102_u32.to_be_bytes());
-    client.write_all(&sized(&[&xid[..], &sasl, &sized(token)].concat())).expect("it reads");
+    client.write_all(&sized(&[&xid[..], &sasl, &sized(token)].concat())).expect("send SASL request");
     client
 }
 
@@ -124,31 +125,31 @@ fn tokens_that_are_too_long_or_whose_clients_have_left_wait_for_no_thread() {
     let Some(realm) = Realm::start(&[SERVICE], "1h") else { return };
     let ensemble = standalone(&realm, Kind::Quorate, &[]);
     let (server, keytab) = (&ensemble.servers[0], realm.keytab(SERVICE));
-    // A pipe is a keytab on a disk that hangs.
+    // A FIFO simulates a keytab on a stalled disk.
     let hang = || {
-        fs::remove_file(&keytab).expect("it is there");
-        succeeded("mkfifo", &Command::new("mkfifo").arg(&keytab).output().expect("mkfifo runs"));
+        fs::remove_file(&keytab).expect("remove keytab");
+        succeeded("mkfifo", &Command::new("mkfifo").arg(&keytab).output().expect("run mkfifo"));
     };
     let busy = [(); 2].map(|()| {
         hang();
-        (shows(server, b"ticket"), File::options().write(true).open(&keytab).expect("the server reads it"))
+        (shows(server, b"ticket"), File::options().write(true).open(&keytab).expect("server opens the keytab"))
     });
     hang();
     let in_line = [(); 2].map(|()| shows(server, b"ticket"));
     let is_let_go = |mut client: TcpStream| client.read_to_end(&mut Vec::new()).is_ok();
-    assert!(is_let_go(shows(server, &vec![0; 200_000])), "it is refused while all threads are busy");
+    assert!(is_let_go(shows(server, &vec![0; 200_000])), "an oversized token must be rejected while all threads are busy");
     wait_for_line(&ensemble.servers, "its token is longer than any ticket");
 
     for leaves in in_line {
-        leaves.shutdown(Shutdown::Write).expect("a socket");
+        leaves.shutdown(Shutdown::Write).expect("shut down socket");
         assert!(is_let_go(leaves));
     }
     drop(busy);
-    assert!(is_let_go(shows(server, b"")), "the tokens of those who have left would hang in both threads");
+    assert!(is_let_go(shows(server, b"")), "tokens of disconnected clients must not occupy the threads");
     wait_for_line(&ensemble.servers, "it shows no ticket");
 }
 
-/// Servers on three hosts, none of which runs yet.
+/// Prepares an unstarted ensemble on three hosts.
 fn ensemble(realm: &Realm, kinds: [Kind; 3], settings: &[&str]) -> Ensemble {
     let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: &[&BETWEEN_SERVERS, settings].concat(), ..Setup::default() });
     for (server, principal) in ensemble.servers.iter_mut().zip(SERVERS) {
@@ -208,7 +209,7 @@ fn only_principals_of_listed_hosts_are_servers() {
     let line = format!("{};{}", ensemble.servers[2].line, ensemble.servers[2].address());
     let mut add = Command::new(env!("CARGO_BIN_EXE_quorate"));
     add.args(["zk", "reconfig", "--add", &line, "--servers", &ensemble.servers[0].address()]);
-    succeeded("reconfig", &add.output().expect("the binary runs"));
+    succeeded("reconfig", &add.output().expect("run quorate"));
     ensemble.wait_serving();
 }
 
@@ -222,13 +223,13 @@ fn a_host_is_let_in_from_the_first_restart_that_adds_it_until_the_last_that_remo
         ensemble.servers[index].restart_as(Kind::Quorate);
     };
     restart(&mut ensemble, 0, 2);
-    // The third one joins while the second does not have its line.
+    // Server 3 joins before it is in server 2's configuration.
     for (index, listed) in [(1, 2), (0, 3), (2, 3), (1, 3)] {
         restart(&mut ensemble, index, listed);
         ensemble.wait_serving();
     }
 
-    // The first one hears the old list from both others.
+    // Both peers still announce the old membership to server 1.
     restart(&mut ensemble, 0, 2);
     ensemble.wait_serving();
     restart(&mut ensemble, 1, 2);
@@ -236,11 +237,11 @@ fn a_host_is_let_in_from_the_first_restart_that_adds_it_until_the_last_that_remo
     ensemble.wait_serving();
     for server in &ensemble.servers[..2] {
         let kept = server.dir.join("version-2/quorate.servers");
-        wait("the old list to count no more", || fs::read_to_string(&kept).is_ok_and(|kept| !kept.contains("server.3")));
+        wait("the old membership to be dropped", || fs::read_to_string(&kept).is_ok_and(|kept| !kept.contains("server.3")));
     }
     let before = ensemble.servers[0].log().len();
     ensemble.servers[2].spawn();
-    wait("the removed server to be refused", || {
+    wait("the removed server to be rejected", || {
         ensemble.servers[0].log()[before..].contains("it is zk/127.0.0.3@HOME.TEST, and")
     });
 }
@@ -251,14 +252,14 @@ fn a_silent_kdc_holds_up_no_election_while_old_tickets_are_valid() {
     let Some(realm) = Realm::start(&SERVERS, &format!("{}s", LIFE.as_secs())) else { return };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);
     let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
-    // All have one principal, so whoever has called one server has the ticket for the others.
+    // With a shared principal, a ticket for one peer is valid for all of them.
     for server in &mut ensemble.servers {
         logs_in(&realm, server, SERVERS[0], &realm.section("QuorumLearner", SERVERS[0]));
         server.set_list(&[&lines[..], &[format!("quorum.auth.kerberos.servicePrincipal={}", SERVERS[0])]].concat());
     }
     ensemble.respawn_all();
     let fetched = Instant::now();
-    wait("half of the tickets' time to pass", || fetched.elapsed() > LIFE / 2 + Duration::from_secs(1));
+    wait("half of the ticket lifetime to elapse", || fetched.elapsed() > LIFE / 2 + Duration::from_secs(1));
     realm.pause_kdc();
     let logged: Vec<usize> = ensemble.servers.iter().map(|server| server.log().len()).collect();
     let leader = ensemble.leader();
@@ -290,7 +291,7 @@ fn servers_outlive_their_tickets_and_a_kdc_that_is_away() {
     ensemble.servers[leader].kill();
     wait_for_line(&ensemble.servers, "waits for the KDC, for a ticket for zk/127.0.0.");
     for server in ensemble.servers.iter().filter(|server| server.is_running()) {
-        assert_eq!(server.say("ruok").as_deref(), Some("imok"), "its own thread does not wait");
+        assert_eq!(server.say("ruok").as_deref(), Some("imok"), "the server must not block on the KDC");
     }
     realm.stop_kdc();
     wait_for_line(&ensemble.servers, "gets no ticket with its keytab: Cannot contact any KDC");
@@ -310,7 +311,7 @@ fn check_names_what_kerberos_lacks() {
         check
             .args(["check", &config])
             .envs(realm.environment("server", &(jaas.to_owned() + &realm.section("QuorumServer", SERVERS[0]))));
-        let output = check.envs(libraries.map(|folder| ("LD_LIBRARY_PATH", folder))).output().expect("the binary runs");
+        let output = check.envs(libraries.map(|folder| ("LD_LIBRARY_PATH", folder))).output().expect("run quorate");
         (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     };
     let keys = |keytab: &str, principal: &str| {
@@ -336,7 +337,7 @@ fn check_names_what_kerberos_lacks() {
     realm.write("libgssapi_krb5.so.2", "");
     let said = check(&good, Some(realm.file("")));
     assert!(said.0 == Some(2) && said.1.contains("server.jaas, line 2: Kerberos needs MIT's library"), "{said:?}");
-    fs::remove_file(realm.file("krb5.conf")).expect("it is there");
+    fs::remove_file(realm.file("krb5.conf")).expect("remove krb5.conf");
     let said = check(&good, None);
     assert!(said.0 == Some(2) && said.1.contains("krb5.conf should name a file that can be read"), "{said:?}");
 }

@@ -1,4 +1,4 @@
-//! Lists of servers are changed while Java's servers are among them: one server at a time, the leader last.
+//! Static membership changes in a mixed ensemble, by rolling restart with the leader last.
 
 use crate::support::zookeeper::{Kind, peers};
 use crate::zookeeper::membership::{assert_one, begin, list, roll};

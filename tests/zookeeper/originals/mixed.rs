@@ -1,8 +1,8 @@
-//! Java ZooKeeper's servers and ours in one ensemble, under a load that knows what it was promised.
+//! Mixed ensembles of Java and Quorate servers, under a workload that verifies acknowledged writes.
 
 use crate::support::zookeeper::{Ensemble, Kind, Load, Server, Setup, assert_equal_trees, assert_equal_trees_but, peers, python};
 
-/// Restarts one server after the other as the kind in its place, the leader last, under `load`.
+/// Restarts each server as `kinds[index]` under `load`, with the leader last.
 fn roll(ensemble: &mut Ensemble, load: &mut Load, kinds: [Kind; 3]) {
     let leader = ensemble.leader();
     for index in (0..ensemble.servers.len()).filter(|&index| index != leader).chain([leader]) {
@@ -12,9 +12,9 @@ fn roll(ensemble: &mut Ensemble, load: &mut Load, kinds: [Kind; 3]) {
     }
 }
 
-/// What the harness itself promises, and the measure of what a rolling replacement must keep.
+/// Validates the harness and sets the baseline for a rolling migration.
 #[test]
-#[ignore = "about the harness and not about Quorate: to be run when that changes"]
+#[ignore = "validates the harness, not Quorate: run after changing it"]
 fn a_rolling_restart_from_java_to_java_keeps_all() {
     if !peers() {
         return;
@@ -26,7 +26,7 @@ fn a_rolling_restart_from_java_to_java_keeps_all() {
     assert_equal_trees(&ensemble);
 }
 
-/// Three Java servers of both versions become three of ours on the same folders, and what they were again.
+/// Migrates three Java servers of both versions to Quorate on the same data directories, then rolls back.
 #[test]
 fn a_rolling_replacement_and_back_keeps_all() {
     if !peers() {
@@ -62,7 +62,7 @@ fn an_old_java_server_joins_our_leader_under_load_at_the_first_try() {
     assert_equal_trees(&ensemble);
 }
 
-/// Two Java servers and a Quorate follower; when the other Java follower dies, Quorate's acknowledgement makes the quorum.
+/// With the Java follower down, the Java leader needs Quorate's acknowledgement for a quorum.
 #[test]
 fn a_quorate_follower_makes_the_quorum() {
     if !peers() {
@@ -71,7 +71,7 @@ fn a_quorate_follower_makes_the_quorum() {
     let mut ensemble = Ensemble::start(&[Kind::Quorate, Kind::Java393, Kind::Java380]);
     let mut load = Load::start(&ensemble);
     let leader = ensemble.leader();
-    assert_ne!(leader, 0, "the servers are as fresh as each other, so the largest id leads");
+    assert_ne!(leader, 0, "with equal zxids, the highest id must lead");
     let other = 3 - leader;
     ensemble.servers[other].kill();
     load.wait_progress();
@@ -83,7 +83,7 @@ fn a_quorate_follower_makes_the_quorum() {
     assert_equal_trees(&ensemble);
 }
 
-/// Two Java servers elect Quorate, and clients that know Java's addresses only are served.
+/// Two Java servers elect Quorate, and clients connected only to the Java servers are served.
 #[test]
 fn java_servers_elect_quorate_and_serve_through_it() {
     if !peers() {
@@ -94,7 +94,7 @@ fn java_servers_elect_quorate_and_serve_through_it() {
     let hosts = format!("{},{}", ensemble.servers[0].address(), ensemble.servers[1].address());
     let mut load = Load::start_on(&hosts);
     load.wait_progress();
-    // It dies, a Java server leads in its place, it comes back and follows.
+    // Kill the leader. A Java server takes over, and Quorate rejoins as a follower.
     ensemble.servers[2].kill();
     load.wait_progress();
     ensemble.servers[2].spawn();
@@ -105,7 +105,7 @@ fn java_servers_elect_quorate_and_serve_through_it() {
     assert_equal_trees(&ensemble);
 }
 
-/// An observer of the one kind in an ensemble of the other.
+/// Each implementation can observe an ensemble of the other.
 #[test]
 fn each_observes_the_other() {
     if !peers() {
@@ -126,13 +126,13 @@ fn each_observes_the_other() {
         ensemble.wait_serving();
         load.wait_progress();
         load.finish();
-        // Java 3.8.0 that comes back to a leader of its own kind lacks transactions now and then, if its link breaks while it is
-        // brought up to date; it logs that they come twice.
+        // Java 3.8.0 sometimes loses transactions if its connection to a Java leader drops during sync. It logs them as
+        // duplicates.
         assert_equal_trees_but(&ensemble, (kinds[leader] == old).then_some(leader));
     }
 }
 
-/// What a leader of Java's cannot read keeps it from committing anything more.
+/// A request that a Java leader cannot deserialize blocks all further commits.
 #[test]
 fn writes_that_lack_a_name_do_not_stop_a_java_leader() {
     if !peers() {
@@ -140,13 +140,13 @@ fn writes_that_lack_a_name_do_not_stop_a_java_leader() {
     }
     let ensemble = Ensemble::start(&[Kind::Quorate, Kind::Java393, Kind::Java393]);
     let leader = ensemble.leader();
-    assert_ne!(leader, 0, "the servers are as fresh as each other, so the largest id leads");
+    assert_ne!(leader, 0, "with equal zxids, the highest id must lead");
     let [ours, javas] = [0, 3 - leader].map(|follower| {
         let output = python("nameless.py", &[&ensemble.servers[follower].address(), &format!("/n{follower}")]).output();
-        let output = output.expect("python3 runs");
+        let output = output.expect("run python3");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).expect("text")
+        String::from_utf8(output.stdout).expect("UTF-8 output")
     });
     assert!(ours.ends_with("to end with: 0\n"), "{ours}");
-    assert_eq!(ours, javas, "through a server of Java's");
+    assert_eq!(ours, javas, "results must match those through a Java follower");
 }

@@ -1,4 +1,4 @@
-//! Observers that followers serve (`observerMasterPort`): Java's behind ours, and ours behind Java's.
+//! Observers served by followers (`observerMasterPort`), across both implementations.
 
 use super::{sasl, tls};
 use crate::support::zookeeper::{Ensemble, Kind, Load, Server, Setup, assert_equal_trees, peers, run_python};
@@ -11,7 +11,8 @@ fn number(server: &Server, key: &str) -> Option<usize> {
     server.monitored(key)?.parse().ok()
 }
 
-/// Waits until all serve, and each of these observers has a follower that knows of it. Returns the index of the first one's.
+/// Waits until all servers are serving and each of `observers` is synced with a follower. Returns the index of the first
+/// observer's master.
 fn wait_for_masters(ensemble: &Ensemble, observers: &[usize]) -> usize {
     let mut masters = Vec::new();
     wait("followers to serve all observers", || {
@@ -39,19 +40,19 @@ fn assert_clients_are_served(ensemble: &Ensemble, observers: &[usize]) {
     run_python("observed.py", &hosts.iter().map(String::as_str).collect::<Vec<_>>());
 }
 
-/// Kills a server, and returns the first observer's master once writes go on without it.
+/// Kills `victim`, waits for writes to resume, and returns the first observer's master.
 fn outlive(ensemble: &mut Ensemble, load: &mut Load, observers: &[usize], victim: usize) -> usize {
     ensemble.servers[victim].kill();
     load.wait_progress();
     wait_for_masters(ensemble, observers)
 }
 
-/// Changes the list of servers through an observer, and waits until all of them have the new one.
+/// Sends a reconfig through an observer, and waits until all observers have the new configuration.
 fn reconfigure(ensemble: &Ensemble, observers: &[usize], joining: &str, leaving: &str) {
     let list = run_python("reconfig.py", &[&hosts(ensemble, observers)[0], joining, leaving]);
-    let version = list.lines().find(|line| line.starts_with("version=")).expect("a version");
+    let version = list.lines().find(|line| line.starts_with("version=")).expect("config has a version");
     for &observer in observers {
-        wait("the new list", || ensemble.servers[observer].say("conf").is_some_and(|conf| conf.contains(version)));
+        wait("the new configuration", || ensemble.servers[observer].say("conf").is_some_and(|conf| conf.contains(version)));
     }
 }
 
@@ -60,9 +61,9 @@ fn our_followers_serve_observers_of_both_kinds_with_tls_and_logins() {
     if !peers() {
         return;
     }
-    let (pki, folder) = (tls::stores(), tempfile::tempdir().expect("a temporary folder"));
+    let (pki, folder) = (tls::stores(), tempfile::tempdir().expect("create temp dir"));
     let jaas = folder.path().join("jaas.conf");
-    std::fs::write(&jaas, sasl::JAAS).expect("a file");
+    std::fs::write(&jaas, sasl::JAAS).expect("write jaas.conf");
     let flag = format!("-Djava.security.auth.login.config={}", jaas.display());
     let stores = tls::lines(&pki, "ssl.quorum.");
     let mut settings = vec!["reconfigEnabled=true", "sslQuorum=true", "ssl.quorum.hostnameVerification=false"];
@@ -71,7 +72,7 @@ fn our_followers_serve_observers_of_both_kinds_with_tls_and_logins() {
     let setup = Setup { observers: 2, settings: &settings, environment: &[("JAVA_TOOL_OPTIONS", &flag), ("JVMFLAGS", &flag)] };
     let (ours, observers) = (Kind::Quorate, [3, 4]);
     let mut ensemble = Ensemble::prepare_masters(&[ours, ours, ours, Kind::Java393, ours], &setup, free_ports(1)[0]);
-    // Java's observer does not trust its empty folder, and is sent a snapshot.
+    // The Java observer does not trust its empty data directory, so it receives a snapshot.
     let mut lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
     lines.push("db.autocreate=false".to_owned());
     ensemble.servers[3].set_list(&lines);
@@ -87,10 +88,10 @@ fn our_followers_serve_observers_of_both_kinds_with_tls_and_logins() {
     let leader = ensemble.leader();
     outlive(&mut ensemble, &mut load, &observers, leader);
 
-    // The dead one is taken off the list, which Java's observer hears only by INFORMANDACTIVATE. Then ours takes its place.
+    // Remove the killed server, which the Java observer learns only through INFORMANDACTIVATE. Then promote the Quorate observer.
     reconfigure(&ensemble, &observers, "", &(leader + 1).to_string());
     reconfigure(&ensemble, &observers, &ensemble.servers[4].line.replace("observer", "participant"), "");
-    wait("the observer to follow", || ensemble.servers[4].mode().as_deref() == Some("follower"));
+    wait("the observer to become a follower", || ensemble.servers[4].mode().as_deref() == Some("follower"));
     wait_for_masters(&ensemble, &[3]);
     load.wait_progress();
     load.finish();
@@ -105,7 +106,7 @@ fn our_observer_goes_from_one_of_javas_followers_to_the_next() {
     let (ours, observers) = (Kind::Quorate, [3]);
     let setup = Setup { observers: 1, settings: &["reconfigEnabled=true"], ..Setup::default() };
     let mut ensemble = Ensemble::prepare_masters(&[Kind::Java380, Kind::Java393, ours, ours], &setup, free_ports(1)[0]);
-    // Ours votes from the beginning and has the largest id, so it leads.
+    // The Quorate voter takes part in the first election and has the highest id, so it leads.
     ensemble.servers[2].spawn();
     ensemble.servers[1].spawn();
     assert_eq!(ensemble.leader(), 2);
@@ -121,7 +122,7 @@ fn our_observer_goes_from_one_of_javas_followers_to_the_next() {
     wait_for_masters(&ensemble, &observers);
     let master = outlive(&mut ensemble, &mut load, &observers, 2);
 
-    // Now Java's server leads, and hears of the observer's clients from ours.
+    // A Java server now leads, and the Quorate follower relays the observer's clients to it.
     ensemble.servers[2].spawn();
     wait_for_masters(&ensemble, &observers);
     assert_eq!(outlive(&mut ensemble, &mut load, &observers, master), 2);
@@ -130,20 +131,21 @@ fn our_observer_goes_from_one_of_javas_followers_to_the_next() {
     assert_equal_trees(&ensemble);
 }
 
-/// A Java follower queues its observer's sync, and takes the next commit with the same session and cxid for it (`CommitProcessor.run`). It would
-/// apply that transaction twice, and leave it out of what it brings others up to date with.
+/// A Java follower queues its observer's sync and matches it to the next commit with the same session and cxid
+/// (`CommitProcessor.run`). On a collision, it would apply that transaction twice and omit it when syncing learners.
 #[test]
 fn a_sync_does_not_have_the_name_of_a_containers_deletion() {
     let speaker = zookeeper_wire::quorum::SenderInfo { sid: 4, configuration: Default::default() };
-    let sync = zookeeper_wire::request::decode(&speaker.encode(&zab::Packet::SyncRequest), 1 << 10).expect("a request");
+    let sync = zookeeper_wire::request::decode(&speaker.encode(&zab::Packet::SyncRequest), 1 << 10).expect("valid request");
     // `ContainerManager.checkContainers`.
     assert_ne!((sync.session, sync.cxid), (0, 0));
 }
 
-/// Says a learner's first packet as server 9, which has an empty folder that it does not trust, as Java says it. Returns the type of the answer.
+/// Sends a learner's first packet as a Java server with id 9 and an untrusted empty data directory would. Returns the reply's
+/// packet type.
 fn introduce(host: &str, port: u16, kind: i32) -> Option<i32> {
     let mut stream = TcpStream::connect((host, port)).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a socket");
+    stream.set_read_timeout(Some(Duration::from_secs(20))).expect("set read timeout");
     let info = [&9_i64.to_be_bytes()[..], &0x10000_i32.to_be_bytes(), &[0; 8]].concat();
     let packet = [&kind.to_be_bytes()[..], &(-1_i64 << 32).to_be_bytes(), &20_i32.to_be_bytes(), &info, &[0xff; 4]].concat();
     stream.write_all(&packet).ok()?;
@@ -156,24 +158,24 @@ fn a_follower_waits_for_its_port_and_lets_in_observers_there_and_nowhere_else() 
     let (follower_info, observer_info, leader_info) = (11, 16, 17);
     let (port, hosts) = (free_ports(1)[0], ["127.0.0.1", "127.0.0.2"]);
     let mut ensemble = Ensemble::prepare_masters(&[Kind::Quorate; 3], &Setup { observers: 1, ..Setup::default() }, port);
-    let others = hosts.map(|host| TcpListener::bind((host, port)).expect("a free port"));
+    let others = hosts.map(|host| TcpListener::bind((host, port)).expect("bind listener"));
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
     let leader = ensemble.leader();
     let follower = &ensemble.servers[1 - leader];
     wait("a warning", || follower.log().contains("until it has its observerMasterPort"));
     drop(others);
     wait("the port to open", || introduce(hosts[1 - leader], port, observer_info) == Some(leader_info));
-    let quorum_port = follower.line.split(':').nth(1).and_then(|port| port.parse().ok()).expect("a port");
+    let quorum_port = follower.line.split(':').nth(1).and_then(|port| port.parse().ok()).expect("line has a quorum port");
     assert_eq!(introduce(hosts[1 - leader], quorum_port, observer_info), None);
     assert_eq!(introduce(hosts[1 - leader], port, follower_info), None);
-    assert!(TcpStream::connect((hosts[leader], port)).is_err(), "a leader does not listen there");
+    assert!(TcpStream::connect((hosts[leader], port)).is_err(), "a leader must not listen on observerMasterPort");
 
     ensemble.servers[2].spawn();
     assert_eq!(wait_for_masters(&ensemble, &[2]), 1 - leader);
     let ask = |server: usize, command: &str| {
-        let config = std::fs::read_to_string(ensemble.servers[server].dir.with_extension("cfg")).expect("its zoo.cfg");
-        let port = config.lines().find_map(|line| line.strip_prefix("admin.serverPort=")).expect("a port");
-        http_get(&format!("http://127.0.0.1:{port}"), &format!("/commands/{command}")).expect("an answer")
+        let config = std::fs::read_to_string(ensemble.servers[server].dir.with_extension("cfg")).expect("read zoo.cfg");
+        let port = config.lines().find_map(|line| line.strip_prefix("admin.serverPort=")).expect("admin.serverPort is set");
+        http_get(&format!("http://127.0.0.1:{port}"), &format!("/commands/{command}")).expect("admin server responds")
     };
     assert!(ask(1 - leader, "observers").contains("\"sid\" : 3"));
     assert!(ask(2, "leader").contains(&format!("\"leader_id\" : {}", leader + 1)));

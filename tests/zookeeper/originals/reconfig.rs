@@ -1,4 +1,4 @@
-//! The list of servers is changed while they run (`reconfig`), among Java's servers and ours.
+//! Dynamic reconfiguration (`reconfig`) of mixed Java and Quorate ensembles.
 
 use super::clients::{complaints, typed};
 use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, assert_equal_trees, java, peers, run_python, succeeded};
@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 
 const SETTINGS: &[&str] = &["reconfigEnabled=true"];
 
-/// What a reconfig calls a server, whose clients are to find it, too.
+/// Formats the `joining` argument of a reconfig, including client addresses.
 fn joining(ensemble: &Ensemble, ids: &[usize]) -> String {
     let line = |&id: &usize| format!("{};{}", ensemble.servers[id - 1].line, ensemble.servers[id - 1].address());
     ids.iter().map(line).collect::<Vec<_>>().join(",")
 }
 
-/// The same as lines of zoo.cfg. Java closes the client's port of a server whose line does not name it, now and then.
+/// Like `joining`, as zoo.cfg lines. Java sometimes closes a server's client port if its line omits that port.
 fn lines(ensemble: &Ensemble, ids: &[usize]) -> Vec<String> {
     joining(ensemble, ids).split(',').map(str::to_owned).collect()
 }
 
-/// Starts servers that are to join: each knows the present ones and itself.
+/// Starts joining servers, each configured with the current members and itself.
 fn start_beside(ensemble: &mut Ensemble, present: &[usize], new: &[usize]) {
     for &id in new {
         let lines = lines(ensemble, &[present, &[id]].concat());
@@ -30,7 +30,7 @@ fn start_beside(ensemble: &mut Ensemble, present: &[usize], new: &[usize]) {
     }
 }
 
-/// `new` take the place of `old`, which are stopped then.
+/// Replaces `old` with `new` in one reconfig, then stops `old`.
 fn replace(ensemble: &mut Ensemble, load: &mut Load, old: &[usize], new: &[usize]) {
     start_beside(ensemble, old, new);
     load.wait_progress();
@@ -45,21 +45,21 @@ fn replace(ensemble: &mut Ensemble, load: &mut Load, old: &[usize], new: &[usize
     load.wait_progress();
 }
 
-/// Each epoch had one leader, by what the servers logged.
+/// Checks the server logs for two leaders in the same epoch.
 fn assert_one_leader_an_epoch(ensemble: &Ensemble) {
-    let java = Regex::new(r"starting up and setting last processed zxid: 0x([0-9a-f]+)00000000").expect("a good pattern");
-    let ours = Regex::new(r"leads epoch (\d+): ").expect("a good pattern");
+    let java = Regex::new(r"starting up and setting last processed zxid: 0x([0-9a-f]+)00000000").expect("valid regex");
+    let ours = Regex::new(r"leads epoch (\d+): ").expect("valid regex");
     let mut leaders = BTreeMap::new();
     for server in &ensemble.servers {
         let log = server.log();
         let (pattern, radix) = if server.kind.is_java() { (&java, 16) } else { (&ours, 10) };
-        let epochs = pattern.captures_iter(&log).map(|found| u64::from_str_radix(&found[1], radix).expect("a number"));
+        let epochs = pattern.captures_iter(&log).map(|found| u64::from_str_radix(&found[1], radix).expect("numeric epoch"));
         for epoch in epochs {
             let first = leaders.entry(epoch).or_insert(&server.name);
             assert!(*first == &server.name, "{first} and {} both led epoch {epoch}", server.name);
         }
     }
-    assert!(leaders.len() > 2, "leadership changed hands: {leaders:?}");
+    assert!(leaders.len() > 2, "expected at least three epochs: {leaders:?}");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn three_java_servers_become_five_of_ours_and_three_java_servers_again() {
     assert_one_leader_an_epoch(&ensemble);
 }
 
-/// What an administrator types: of the leader, of a server that goes and comes back, and of the third.
+/// zkCli input. `LEADER`, `GOING` (removed and re-added) and `THIRD` expand to server ids, or with `@` to server lines.
 const COMMANDS: &str = "
 reconfig -remove GOING
 addauth digest super:super
@@ -127,14 +127,14 @@ fn command_line(kind: Kind) -> String {
         (r"127\.0\.0\.1:\d+(:\d+)?", "ADDRESS"),
         (r"0x[0-9a-f]+", "HEX"),
         (r"server\.\d", "server.N"),
-        // Java may not find what it has prepared to start sooner.
+        // The JVM may warn that its startup cache is missing.
         (r"(?m)^\[.*\]\[warning\].*\n", ""),
         (r"(?m)^([cm]time) = .*$", "$1 = TIME"),
         (r"version=[0-9a-f]+", "version=V"),
         (r"(?m)^\n?(WATCHER::|WatchedEvent).*\n", ""),
     ];
     let masked = |text: String, (mask, name): (&str, &str)| {
-        Regex::new(mask).expect("a good pattern").replace_all(&text, name).into_owned()
+        Regex::new(mask).expect("valid regex").replace_all(&text, name).into_owned()
     };
     masks.into_iter().fold(printed, masked)
 }
@@ -143,6 +143,6 @@ fn command_line(kind: Kind) -> String {
 fn zkcli_prints_the_same_of_every_reconfiguration() {
     if peers() {
         let [theirs, ours] = [Kind::Java393, Kind::Quorate].map(command_line);
-        assert!(theirs == ours, "zkCli prints with Java:\n{theirs}\nand with Quorate:\n{ours}");
+        assert!(theirs == ours, "zkCli output with Java:\n{theirs}\nwith Quorate:\n{ours}");
     }
 }

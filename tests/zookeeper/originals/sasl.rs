@@ -1,4 +1,4 @@
-//! Clients that log in by SASL, from the same jaas.conf: against Java ZooKeeper and against Quorate every answer is equal.
+//! SASL authentication with a shared jaas.conf. Java ZooKeeper and Quorate must reply identically.
 
 use super::differential::differences;
 use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, assert_equal_trees, java, peers, run_python, succeeded};
@@ -29,11 +29,11 @@ Client {
 };
 ";
 
-/// An ensemble that knows jaas.conf, and the flag that names that.
+/// Calls `test` with an ensemble configured with jaas.conf, and the JVM flag that points to that file.
 fn with_logins<T>(kinds: &[Kind], settings: &[&str], act: impl FnOnce(Ensemble, &str) -> T) -> T {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create temp dir");
     let file = folder.path().join("jaas.conf");
-    fs::write(&file, JAAS).expect("a file");
+    fs::write(&file, JAAS).expect("write jaas.conf");
     let flag = format!("-Djava.security.auth.login.config={}", file.display());
     let mut all = vec!["authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"];
     all.extend(settings);
@@ -42,7 +42,7 @@ fn with_logins<T>(kinds: &[Kind], settings: &[&str], act: impl FnOnce(Ensemble, 
     act(Ensemble::start_with(kinds, &setup), &flag)
 }
 
-/// Calls `ask` with a server of each kind; both must answer alike.
+/// Runs `run_client` against a server of each implementation and compares the output.
 fn both_say_the_same(settings: &[&str], ask: impl Fn(&str, &str) -> String) {
     if !peers() {
         return;
@@ -58,7 +58,7 @@ fn clients_log_in_as_at_javas_server() {
         let raw = run_python("differential.py", &["logins", address]);
         let mut client = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
         client.env("JAVA_TOOL_OPTIONS", flag).args(["-server", address, "whoami"]).stdin(Stdio::null());
-        let printed = succeeded("zkCli", &client.output().expect("zkCli runs"));
+        let printed = succeeded("zkCli", &client.output().expect("run zkCli"));
         let known: Vec<&str> = printed.lines().filter(|line| line.starts_with("sasl") || line.contains("Sasl")).collect();
         assert!(known.contains(&"sasl: bob"), "{printed}");
         format!("{raw}\n{}", known.join("\n"))
@@ -72,21 +72,21 @@ fn who_has_to_log_in_is_served_only_then() {
     });
 }
 
-/// In the order in which ZooKeeper's guide switches them on.
+/// In the order in which ZooKeeper's guide enables them.
 const QUORUM_LOGINS: [&str; 3] =
     ["quorum.auth.enableSasl=true", "quorum.auth.learnerRequireSasl=true", "quorum.auth.serverRequireSasl=true"];
 
-/// Java calls the first, the last calls Java.
+/// Java connects to the first server, and the last server connects to Java.
 const MIXED: [Kind; 3] = [Kind::Quorate, Kind::Java393, Kind::Quorate];
 
 fn assert_stranger_is_refused(ensemble: &Ensemble) {
     let place = ensemble.servers[0].line.split(['=', ':']).skip(1).take(2).collect::<Vec<_>>().join(":");
-    let mut stranger = TcpStream::connect(&place).expect("the quorum port is open");
-    stranger.set_read_timeout(Some(Duration::from_secs(20))).expect("a socket");
-    stranger.write_all(&[0; 64]).expect("it listens");
+    let mut stranger = TcpStream::connect(&place).expect("connect to quorum port");
+    stranger.set_read_timeout(Some(Duration::from_secs(20))).expect("set read timeout");
+    stranger.write_all(&[0; 64]).expect("send invalid handshake");
     let mut said = Vec::new();
-    stranger.read_to_end(&mut said).expect("it ends the connection");
-    assert_eq!(said.get(8..12), Some(&(-1_i32).to_be_bytes()[..]), "an error: {said:?}");
+    stranger.read_to_end(&mut said).expect("server closes the connection");
+    assert_eq!(said.get(8..12), Some(&(-1_i32).to_be_bytes()[..]), "expected an error status: {said:?}");
 }
 
 #[test]

@@ -1,11 +1,11 @@
-//! Settings of a zoo.cfg that Java's servers go by, too: with one file for all, whoever leads, nobody loses anything.
+//! zoo.cfg settings shared with Java servers. With the same file on all servers, no data may be lost under either kind of leader.
 
 use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, assert_equal_trees, peers, run_python, succeeded};
 use std::fs;
 use std::process::Command;
 
-/// Two Java servers that follow Quorate.
+/// Starts a Quorate leader with two Java followers.
 fn led_by_quorate(settings: &[&str]) -> Ensemble {
     let setup = Setup { settings, ..Setup::default() };
     let ensemble = Ensemble::start_with(&[Kind::Java393, Kind::Java380, Kind::Quorate], &setup);
@@ -13,7 +13,7 @@ fn led_by_quorate(settings: &[&str]) -> Ensemble {
     ensemble
 }
 
-/// A client of a Java server has a session that only this server knows, until it wants an ephemeral node.
+/// A Java server keeps a session local until it creates an ephemeral node.
 #[test]
 fn local_sessions_of_java_write_through_a_quorate_leader() {
     if !peers() {
@@ -29,7 +29,7 @@ fn local_sessions_of_java_write_through_a_quorate_leader() {
     assert_equal_trees(&ensemble);
 }
 
-/// Every server, Java's or ours, treats the sessions that only it knows alike, and any of them can lead.
+/// Both implementations handle local sessions identically, under either kind of leader.
 #[test]
 fn local_sessions_are_the_same_on_all_servers() {
     if !peers() {
@@ -49,7 +49,8 @@ fn local_sessions_are_the_same_on_all_servers() {
     }
 }
 
-/// Java does not read `jute.maxbuffer` in its file. A leader that did would send its followers what drives them out.
+/// Java ignores `jute.maxbuffer` in zoo.cfg. A leader that honored it would send proposals large enough to disconnect its Java
+/// followers.
 #[test]
 fn no_large_write_drives_java_out() {
     if !peers() {
@@ -61,7 +62,7 @@ fn no_large_write_drives_java_out() {
     assert_equal_trees(&ensemble);
 }
 
-/// Java's servers that are told so take the names of the nodes that a session leaves for the digest of the tree.
+/// With this setting, Java would misread the ephemeral paths in a closeSession transaction as the tree digest.
 #[test]
 fn ends_of_sessions_are_told_as_java_is_told_to_read_them() {
     if !peers() {
@@ -72,8 +73,8 @@ fn ends_of_sessions_are_told_as_java_is_told_to_read_them() {
     assert_equal_trees(&ensemble);
 }
 
-/// Only Java's servers were told that there are nodes with a time to live. That a client makes one takes no member from the ensemble; it
-/// does not start again without the setting.
+/// Only the Java servers enable TTL nodes. Creating one must not stop the Quorate server, but it cannot restart without the
+/// setting.
 #[test]
 fn nodes_with_a_time_to_live_that_come_from_java_are_told_of() {
     if !peers() {
@@ -81,17 +82,17 @@ fn nodes_with_a_time_to_live_that_come_from_java_are_told_of() {
     }
     let mut ensemble = Ensemble::prepare(&[Kind::Quorate, Kind::Java393, Kind::Java380], &Setup::default());
     let file = ensemble.servers[0].dir.with_extension("cfg");
-    let text = fs::read_to_string(&file).expect("its zoo.cfg");
-    fs::write(&file, text.replace("extendedTypesEnabled=true", "extendedTypesEnabled=false")).expect("its zoo.cfg");
+    let text = fs::read_to_string(&file).expect("read zoo.cfg");
+    fs::write(&file, text.replace("extendedTypesEnabled=true", "extendedTypesEnabled=false")).expect("write zoo.cfg");
     ensemble.respawn_all();
     let create = ["zk", "create", "/year", "--ttl", "31536000000", "--servers", &ensemble.servers[1].address()];
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(create).output().expect("the binary runs");
+    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(create).output().expect("run quorate");
     succeeded("quorate zk create", &output);
 
     let ours = &mut ensemble.servers[0];
-    wait("a word of the node", || ours.log().contains("the node /year has a time to live"));
+    wait("a warning about the TTL node", || ours.log().contains("the node /year has a time to live"));
     ours.wait_serving();
     ours.terminate();
     ours.spawn();
-    wait("its refusal to start", || ours.log().contains("stopped: the node /year has a time to live"));
+    wait("startup to fail", || ours.log().contains("stopped: the node /year has a time to live"));
 }

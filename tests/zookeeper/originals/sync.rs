@@ -1,18 +1,18 @@
-//! How a server that was away comes back: DIFF, TRUNC and SNAP, from Java to Quorate and from Quorate to Java.
+//! Synchronization of a rejoining server by DIFF, TRUNC and SNAP, between Java and Quorate in both directions.
 
 use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, assert_equal_trees, peers, python, run_python};
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
-/// Snapshots and logs small enough that a server is soon too far behind for a DIFF.
+/// Retains so little history that a server quickly falls too far behind for a DIFF.
 const SMALL: [&str; 5] =
     ["snapCount=60", "commitLogCount=20", "snapshotSizeFactor=-1", "autopurge.snapRetainCount=3", "autopurge.purgeInterval=1"];
 
-/// A third server, of the one kind, that was away from two of the other.
+/// Two servers of one implementation, and a learner of the other that leaves and rejoins.
 struct Away {
     ensemble: Ensemble,
-    /// How much the logs held already.
+    /// Length of each server's log before the learner rejoined.
     logged: Vec<usize>,
 }
 
@@ -24,10 +24,10 @@ impl Away {
         Away { ensemble, logged: Vec::new() }
     }
 
-    /// The server that will be away leads at first.
+    /// Starts with the future learner as leader.
     fn start_under_learner(leaders: [Kind; 2], learner: Kind) -> Away {
         let mut ensemble = Ensemble::prepare(&[leaders[0], leaders[1], learner], &Setup { settings: &SMALL, ..Setup::default() });
-        // Of two, neither leads without the other; they are as fresh as each other, so the larger id does.
+        // The first two servers need each other for a quorum and have equal zxids, so the higher id leads.
         for servers in [&[0, LEARNER][..], &[1]] {
             for &server in servers {
                 ensemble.servers[server].spawn();
@@ -47,7 +47,7 @@ impl Away {
         self.ensemble.wait_serving();
     }
 
-    /// Brings it back, and says what either side logged about it.
+    /// Restarts the learner, and returns all log output since the restart.
     fn comes_back(&mut self) -> String {
         self.logged = self.ensemble.servers.iter().map(|server| server.log().len()).collect();
         self.ensemble.servers[LEARNER].spawn();
@@ -60,7 +60,7 @@ impl Away {
     }
 }
 
-/// What Java's and Quorate's learners and leaders log about each kind of synchronization.
+/// Asserts that both the leader and the learner logged a synchronization of type `kind`.
 fn assert_said(log: &str, leader: Kind, learner: Kind, kind: &str) {
     let (leads, learns) = match kind {
         "DIFF" => ("Sending DIFF", "Getting a diff from the leader"),
@@ -70,13 +70,13 @@ fn assert_said(log: &str, leader: Kind, learner: Kind, kind: &str) {
     let of = |java: &str, ours: &str, who: Kind| {
         let found =
             log.lines().any(|line| if who.is_java() { line.contains(java) } else { line.contains(ours) && line.contains(kind) });
-        assert!(found, "{who:?} said nothing of {kind}:\n{log}");
+        assert!(found, "{who:?} did not log {kind}:\n{log}");
     };
     of(leads, "brings 3 up to date", leader);
     of(learns, "is brought up to date by", learner);
 }
 
-/// Servers of Java, of which either leads, bring one of ours up to date, and ours one of Java's.
+/// Runs `scenario` with a Java leader and a Quorate learner, then with the roles reversed.
 fn in_both_directions(scenario: fn([Kind; 2], Kind), learner: Kind) {
     if peers() {
         scenario([Kind::Java393, Kind::Java380], Kind::Quorate);
@@ -99,38 +99,39 @@ fn snapshot(leaders: [Kind; 2], learner: Kind) {
     for round in 0..5 {
         away.write(0, &format!("/meanwhile-{round}"), 100);
     }
-    // Old files go when the others start, and what they have in memory of those when they start again.
+    // The first restart purges old files, and the second drops the transactions cached from them.
     for _ in 0..2 {
         for other in 0..LEARNER {
             away.ensemble.servers[other].kill();
             away.ensemble.servers[other].spawn();
         }
         away.ensemble.wait_serving();
-        wait("old files to go", || !away.ensemble.servers[..LEARNER].iter().any(Server::has_first_log));
+        wait("old files to be purged", || !away.ensemble.servers[..LEARNER].iter().any(Server::has_first_log));
     }
     assert_said(&away.comes_back(), leaders[0], learner, "SNAP");
-    // What it was given is on its disk, not only in its memory.
+    // The received snapshot must be durable.
     away.ensemble.kill_all();
     away.ensemble.respawn_all();
     assert_equal_trees(&away.ensemble);
 }
 
-/// The server that is away was the leader, and wrote what nobody else ever saw.
+/// The learner is a former leader with proposals that no other server logged.
 fn truncation(leaders: [Kind; 2], learner: Kind) {
     let mut away = Away::start_under_learner(leaders, learner);
     away.write(0, "/before", 5);
     let mut stray = python("stray.py", &[&away.ensemble.servers[LEARNER].address(), "/stray", "5"]);
-    let mut stray = stray.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("python3 runs");
+    let mut stray = stray.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
     let mut lines = BufReader::new(stray.stdout.take().expect("piped"));
     let mut said = String::new();
-    lines.read_line(&mut said).expect("a line");
+    lines.read_line(&mut said).expect("read client output");
     assert_eq!(said, "ready\n");
-    // Stopped, not dead: the leader goes on to believe in them for a while. What is in their sockets dies with them.
+    // Pause the followers, so that the leader keeps its quorum for a while. Proposals in their socket buffers are lost when they
+    // are killed.
     for follower in 0..2 {
         away.ensemble.servers[follower].pause();
     }
-    writeln!(stray.stdin.as_mut().expect("piped"), "now").expect("it reads");
-    wait("the leader to log what nobody else has", || away.ensemble.servers[LEARNER].has_logged("/stray-4"));
+    writeln!(stray.stdin.as_mut().expect("piped"), "now").expect("write to stdin");
+    wait("the leader to log the unreplicated proposals", || away.ensemble.servers[LEARNER].has_logged("/stray-4"));
     for server in &mut away.ensemble.servers {
         server.kill();
     }
@@ -139,7 +140,7 @@ fn truncation(leaders: [Kind; 2], learner: Kind) {
     for follower in 0..2 {
         away.ensemble.servers[follower].spawn();
     }
-    // Nothing is written in the new epoch yet: across its border Java sends a snapshot instead.
+    // Do not write in the new epoch yet: across an epoch boundary, Java sends a snapshot instead.
     away.ensemble.wait_serving();
     assert_said(&away.comes_back(), leaders[0], learner, "TRUNC");
     away.write(LEARNER, "/after", 5);
@@ -161,9 +162,9 @@ fn snapshot_in_both_directions() {
     in_both_directions(snapshot, Kind::Java393);
 }
 
-/// The scenarios bring about what they are named after.
+/// Confirms that each scenario triggers the intended synchronization.
 #[test]
-#[ignore = "about the scenarios and not about Quorate: to be run when they change"]
+#[ignore = "validates the scenarios, not Quorate: run after changing them"]
 fn java_alone() {
     if peers() {
         diff([Kind::Java380; 2], Kind::Java393);

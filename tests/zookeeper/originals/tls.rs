@@ -1,4 +1,4 @@
-//! TLS with the stores that Java's tools make: for clients, and between servers of both kinds.
+//! Client and quorum TLS with Java key stores and trust stores, across both implementations.
 
 use super::differential::differences;
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
@@ -11,22 +11,22 @@ use std::time::Duration;
 use tls::{CertificateAndKeyPaths, Connector, Settings};
 use tokio::net::TcpStream;
 
-/// A server's own store in PKCS12, and an authority's certificate in JKS.
+/// Creates a PKCS12 key store for the server and a JKS trust store with the CA certificate.
 pub(super) fn stores() -> Pki {
     let pki = Pki::new("authority", ECDSA);
     pki.issue("server", "server", MEMBER, "30");
     pki.issue("client", "alice", CLIENT, "30");
     let own = ["-in", "server.crt", "-inkey", "server.key", "-certfile", "ca.crt", "-out", "server.p12"];
     pki.openssl(&[&["pkcs12", "-export", "-passout", "pass:secret"], &own[..]].concat());
-    let mut keytool = Command::new(peer("java/bin/keytool").expect("checked by the test before it began"));
+    let mut keytool = Command::new(peer("java/bin/keytool").expect("keytool is installed"));
     keytool.args(["-importcert", "-noprompt", "-alias", "ca", "-storetype", "JKS", "-storepass", "trusted"]);
     let made = keytool.arg("-file").arg(pki.path("ca.crt")).arg("-keystore").arg(pki.path("trusted.jks")).output();
-    succeeded("keytool", &made.expect("keytool runs"));
-    std::fs::write(pki.path("password"), "secret\n").expect("a file");
+    succeeded("keytool", &made.expect("run keytool"));
+    std::fs::write(pki.path("password"), "secret\n").expect("write password file");
     pki
 }
 
-/// Lines of zoo.cfg that name them.
+/// Returns the zoo.cfg lines that configure the stores.
 pub(super) fn lines(pki: &Pki, prefix: &str) -> Vec<String> {
     let path = |name: &str| pki.path(name).display().to_string();
     vec![
@@ -57,7 +57,7 @@ fn clients_are_known_by_their_certificates_as_at_javas_server() {
     assert!(ours.contains("CN=alice"), "{ours}");
 }
 
-/// Java fetches its lists from where certificates say; here they are files.
+/// Java fetches CRLs from a certificate's distribution points, whereas Quorate reads them from files.
 #[tokio::test]
 async fn revoked_certificates_are_refused_on_both_sides() {
     if !peers() {
@@ -76,13 +76,13 @@ async fn revoked_certificates_are_refused_on_both_sides() {
     let said = || run_python("revoked.py", &[&address, &folder, "client", "mallory"]);
     assert_eq!(said(), "client is let in\nmallory is refused\n");
 
-    // The list is read again, and whoever calls a server looks at it, too.
+    // The CRL is reloaded, and can also be checked on outgoing connections.
     let call = async |are_servers_revoked| {
         let own = CertificateAndKeyPaths { certificate: pki.path("mallory.crt"), key: pki.path("mallory.key") };
         let (authorities, revoked) = (Some(pki.path("ca.crt")), Some(list.clone()));
         let settings = Settings { own: Some(own), authorities, revoked, are_servers_revoked, ..Settings::default() };
-        let socket = TcpStream::connect(&address).await.expect("the port is open");
-        Connector::new(settings, None).expect("good files").connect(socket, "127.0.0.1").await.map(drop)
+        let socket = TcpStream::connect(&address).await.expect("connect to secure port");
+        Connector::new(settings, None).expect("load TLS files").connect(socket, "127.0.0.1").await.map(drop)
     };
     pki.revoke("server");
     assert_eq!(said(), "client is let in\nmallory is let in\n");
@@ -91,7 +91,7 @@ async fn revoked_certificates_are_refused_on_both_sides() {
     assert!(refused.contains("revoked"), "{refused}");
 }
 
-/// In the steps of ZooKeeper's guide for administrators.
+/// Follows the steps in the ZooKeeper Administrator's Guide.
 #[test]
 fn servers_begin_to_encrypt_without_an_outage() {
     if !peers() {
@@ -120,11 +120,11 @@ fn servers_begin_to_encrypt_without_an_outage() {
     assert_equal_trees(&ensemble);
     for port in [1, 2] {
         let place: Vec<&str> = ensemble.servers[0].line.split(['=', ':']).collect();
-        let mut stranger = StdStream::connect((place[1], place[1 + port].parse().expect("a port"))).expect("the port is open");
-        stranger.set_read_timeout(Some(Duration::from_secs(20))).expect("a socket");
-        stranger.write_all(&[0; 64]).expect("it listens");
+        let mut stranger = StdStream::connect((place[1], place[1 + port].parse().expect("numeric port"))).expect("connect to peer port");
+        stranger.set_read_timeout(Some(Duration::from_secs(20))).expect("set read timeout");
+        stranger.write_all(&[0; 64]).expect("send plaintext");
         let mut said = Vec::new();
         let _ = stranger.read_to_end(&mut said);
-        assert!(said.is_empty() || said[0] == 21, "an alert of TLS, and no more: {said:?}");
+        assert!(said.is_empty() || said[0] == 21, "expected at most a TLS alert: {said:?}");
     }
 }

@@ -1,6 +1,6 @@
 //! Generates a chain with the `openssl` command from a line of `cases.txt`.
 //!
-//! `<` separates certificates, from the leaf to the self-signed root. Each is valid, unless these words change it:
+//! `<` separates certificates, from the leaf to the self-signed root. Each is valid unless modified by these tokens:
 //!
 //! ```text
 //!   NAME=VALUE                 sets an extension; an empty value removes it
@@ -19,7 +19,7 @@ use std::fs;
 pub(super) struct Chain {
     /// PEM: the leaf's key, the leaf and its intermediates.
     pub(super) presented: String,
-    /// PEM: what the servers must trust.
+    /// PEM: the certificates for the servers' trust store.
     pub(super) trusted: String,
     pub(super) server_name: Option<&'static str>,
 }

@@ -1,8 +1,8 @@
-//! The same commands as users of every right: who may do what, and in which words he is told that he may not.
+//! Runs the same commands as users with different permissions, and compares results and error messages.
 
 use super::side::{Step, differences_with, grant, step, typed};
 
-/// Users and roles are made, and rights are judged from the last step on.
+/// Creates users and roles. The last step enables authentication.
 fn begin() -> Vec<Step> {
     let mut steps = vec![step("auth status"), step("auth enable"), step("user list"), step("role list"), step("user get nobody")];
     for (role, permissions) in [
@@ -52,7 +52,7 @@ fn begin() -> Vec<Step> {
     steps
 }
 
-/// What each of them tries.
+/// The commands that each user attempts.
 fn attempts(user: &str) -> Vec<Step> {
     let lines = [
         "get shared/a",
@@ -87,7 +87,7 @@ fn attempts(user: &str) -> Vec<Step> {
     steps
 }
 
-/// What only `root` may do, and what others hear.
+/// Root-only operations, and the errors that other users get.
 fn end() -> Vec<Step> {
     let root = |line: &str| step(&format!("--user=root:root {line}"));
     vec![

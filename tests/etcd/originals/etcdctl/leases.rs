@@ -1,4 +1,4 @@
-//! What is asked about leases.
+//! Lease commands.
 
 use crate::etcd::originals::etcdctl::side::{Step, grant, step, typed};
 
@@ -8,7 +8,7 @@ pub fn leases() -> Vec<Step> {
         step("lease list -w json"),
         grant("a", "lease grant 600"),
         grant("b", "lease grant 1"),
-        // It would be gone soon, on one side sooner than on the other.
+        // Revoke the short lease, which would expire at different times in the two clusters.
         step("lease revoke {b}"),
         grant("c", "lease grant 3600"),
         step("lease grant 700 -w json"),
@@ -40,7 +40,7 @@ pub fn leases() -> Vec<Step> {
         step("lease list"),
         step("lease list -w json"),
         step("--endpoints={2} lease list"),
-        // Through a follower: keep-alive and time to live go to the leader.
+        // A follower forwards keep-alive and time-to-live requests to the leader.
         step("--endpoints={2} lease timetolive {a} --keys"),
         step("--endpoints={3} lease keep-alive --once {a}"),
         step("lease keep-alive --once {a}"),
@@ -50,7 +50,7 @@ pub fn leases() -> Vec<Step> {
         step("lease keep-alive 1234567890abcdef"),
         step("lease keep-alive --once zz"),
         step("lease keep-alive"),
-        // A key changes its lease, or loses it.
+        // Move a key to another lease, and detach a key from its lease.
         step("put on/a2 7 --lease={c}"),
         step("put on/c 8"),
         step("lease timetolive {a} --keys"),
@@ -74,7 +74,7 @@ pub fn leases() -> Vec<Step> {
         step("--endpoints={3} lease revoke {c}"),
         step("get on/ --prefix --keys-only"),
         step("get on/ --prefix --count-only -w fields"),
-        // The shortest lease: whether it is still there would depend on the machine.
+        // The shortest lease comes last, because later output would depend on when it expires.
         step("lease grant 0"),
     ]
 }

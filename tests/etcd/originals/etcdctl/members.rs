@@ -1,10 +1,10 @@
-//! Who is a member, and snapshots: what those print who grow, shrink and save clusters.
+//! Membership and snapshot commands.
 
 use crate::etcd::originals::etcdctl::side::{Side, Step, differences_with, grant, step};
 use std::path::Path;
 use std::time::Duration;
 
-/// Etcd changes members only while all have been connected for five seconds.
+/// Delay before the first membership change: etcd requires all members to have been connected for 5 s.
 const CONNECTED: Duration = Duration::from_secs(6);
 
 /// `{L}`, `{A}` and `{B}` are the ids of the members.
@@ -86,13 +86,13 @@ fn snapshots(file: &str, folder: &str) -> Vec<Step> {
     all.iter().map(|line| step(&line.replace("FILE", file).replace("FOLDER", folder))).collect()
 }
 
-/// Finds out what the members are called.
+/// Defines the placeholders for the member ids.
 fn learn_ids(program: &Path, side: &Side) {
     let listed = side.ask(program, "member list");
     for (offset, name) in ["L", "A", "B"].into_iter().enumerate() {
         let is_its = |line: &&str| line.contains(side.endpoint(offset));
-        let line = listed.lines().find(is_its).expect("all are listed");
-        side.call(name, line.split(',').next().expect("an id"));
+        let line = listed.lines().find(is_its).expect("member is listed");
+        side.call(name, line.split(',').next().expect("line starts with an id"));
     }
     side.call("peer", &side.cluster.members[0].peer);
 }
@@ -101,7 +101,7 @@ fn learn_ids(program: &Path, side: &Side) {
 fn members_and_snapshots_print_the_same_against_go_etcd() {
     differences_with(&["3.5.16"], &[], |program, go, ours, wrong| {
         std::thread::sleep(CONNECTED);
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("create temp dir");
         let all = |side: &Side| {
             let place = |name: &str| folder.path().join(name).display().to_string();
             let steps = snapshots(&place("saved"), &place("restored"));

@@ -1,4 +1,4 @@
-//! What etcdctl cannot ask, by gRPC: the code and the words with which it ends, and what it says, where that is the same everywhere.
+//! gRPC requests that etcdctl cannot send. Compares status codes, error messages and deterministic response fields.
 
 use crate::etcd::originals::etcdctl::side::{Side, Wrong};
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
@@ -20,14 +20,14 @@ use tokio::sync::mpsc;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
 
-/// Asks both sides everything, and compares.
+/// Sends every request to both clusters and compares the results.
 pub fn compare(go: &Side, ours: &Side, wrong: &mut Wrong) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     let asked = |side: &Side| {
         runtime.block_on(async {
             let channel = |offset| {
                 Endpoint::from_shared(side.endpoint(offset).to_owned())
-                    .expect("a good address")
+                    .expect("valid URL")
                     .timeout(Duration::from_secs(10))
                     .connect_lazy()
             };
@@ -41,10 +41,10 @@ pub fn compare(go: &Side, ours: &Side, wrong: &mut Wrong) {
     for ((what, expected), (_, got)) in expected.iter().zip(&got) {
         wrong.compare(&format!("gRPC: {what}"), expected, got);
     }
-    wrong.compare("gRPC: answers", &expected.len(), &got.len());
+    wrong.compare("gRPC: response count", &expected.len(), &got.len());
 }
 
-/// What was asked, and what was said.
+/// Pairs of request label and formatted result.
 type Said = Vec<(String, String)>;
 
 fn outcome<T, U: Debug>(outcome: Result<Response<T>, Status>, say: impl FnOnce(T) -> U) -> String {
@@ -59,7 +59,7 @@ async fn leases(leader: Channel, follower: Channel) -> Said {
     let mut kv = KvClient::new(leader.clone());
     for (name, channel) in [("leader", leader), ("follower", follower)] {
         let mut client = LeaseClient::new(channel);
-        // Those that are too short for their end to be certain have other ids each time.
+        // Short leases may or may not have expired by the second round, so each round uses different ids.
         let short = if name == "leader" { 100 } else { 200 };
         let long = [(4711, 60), (4711, 60), (-4, 60), (4715, 9_000_000_000), (4716, 9_000_000_001)];
         let grants = long.into_iter().chain([(short, 1), (short + 1, 0), (short + 2, -1)]);
@@ -77,7 +77,7 @@ async fn leases(leader: Channel, follower: Channel) -> Said {
             let answer = outcome(answer, |answer| {
                 let mut keys = answer.keys;
                 keys.sort();
-                // A moment has passed since the grant.
+                // Allow for the time elapsed since the grant.
                 (answer.id, answer.granted_ttl - answer.ttl <= 10, answer.granted_ttl, keys)
             });
             said.push((format!("{name}: time to live of {id}, keys {keys}"), answer));
@@ -104,7 +104,7 @@ async fn leases(leader: Channel, follower: Channel) -> Said {
     said
 }
 
-/// Watches on one stream, and what it says until it is asked for nothing more.
+/// Sends a series of requests on one watch stream and records the responses.
 async fn watches(leader: Channel) -> Said {
     let mut said = Said::new();
     let mut kv = KvClient::new(leader.clone());
@@ -133,38 +133,38 @@ async fn watches(leader: Channel) -> Said {
         ("create with an unknown filter", created(WatchCreateRequest { filters: vec![9], ..create(0, 0) }), 1),
         ("progress", progress(), 1),
         ("cancel 5", canceled(5), 1),
-        ("cancel 5 again, and ask how far it is", canceled(5), 0),
-        ("cancel what never was", canceled(99), 0),
+        ("cancel 5 again", canceled(5), 0),
+        ("cancel an unknown watch", canceled(99), 0),
         ("progress", progress(), 1),
         ("nothing", WatchRequest { request_union: None }, 0),
         ("progress", progress(), 1),
-        // From here on Go may leave a question for progress unanswered: as long as a watcher is behind, and for ever after one of
-        // the stream's was compacted.
-        ("create from the past", created(create(0, base)), 2),
+        // No progress requests after this point: Go etcd may ignore them while a watcher is unsynced, and permanently once a
+        // watcher on the stream was compacted.
+        ("create on a past revision", created(create(0, base)), 2),
         ("create without puts", created(WatchCreateRequest { filters: vec![FilterType::Noput.into()], ..create(0, base) }), 1),
-        ("create without anything", created(WatchCreateRequest { filters: vec![0, 1], ..create(0, base) }), 1),
+        ("create with all events filtered", created(WatchCreateRequest { filters: vec![0, 1], ..create(0, base) }), 1),
         ("create on a compacted revision", created(create(0, 1)), 2),
     ];
-    // Go's headers come with the first answer, so there must be a question.
-    requests.send(asked[0].1.clone()).await.expect("there is room for one");
+    // Go etcd sends headers only with the first response, so queue a request before opening the stream.
+    requests.send(asked[0].1.clone()).await.expect("queue first request");
     let mut stream = match WatchClient::new(leader).watch(Outgoing(outgoing)).await {
         Ok(stream) => stream.into_inner(),
         Err(status) => return vec![("watch".into(), format!("{status:?}"))],
     };
     for (index, (what, request, answers)) in asked.into_iter().enumerate() {
         if index > 0 && requests.send(request).await.is_err() {
-            said.push((format!("watch: {what}"), "the stream is over".into()));
+            said.push((format!("watch: {what}"), "stream closed".into()));
             break;
         }
         let mut heard = Vec::new();
         for _ in 0..answers {
             heard.push(next(&mut stream, base).await);
         }
-        // A watcher may be told that it is over before it is told that it is there.
+        // A watcher's cancel response may precede its create response.
         heard.sort();
         said.extend(heard.into_iter().map(|heard| (format!("watch: {what}"), heard)));
     }
-    // All of them hear of it, each in a response of its own.
+    // Each watcher receives the event in a separate response.
     let _ = kv.put(put("raw/1")).await;
     let mut heard = Vec::new();
     for _ in 0..5 {
@@ -175,12 +175,12 @@ async fn watches(leader: Channel) -> Said {
     said
 }
 
-/// The next response, with revisions counted from `base`.
+/// Formats the next response, with revisions relative to `base`.
 async fn next(stream: &mut etcd_wire::grpc::Streaming<WatchResponse>, base: i64) -> String {
     let answer = match tokio::time::timeout(Duration::from_secs(5), stream.message()).await {
         Err(_) => return "silence".into(),
         Ok(Err(status)) => return format!("{:?}: {}", status.code(), status.message()),
-        Ok(Ok(None)) => return "the end".into(),
+        Ok(Ok(None)) => return "end of stream".into(),
         Ok(Ok(Some(answer))) => answer,
     };
     let events: Vec<(i32, String, i64)> = answer
@@ -202,13 +202,13 @@ async fn next(stream: &mut etcd_wire::grpc::Streaming<WatchResponse>, base: i64)
     )
 }
 
-/// An alarm that is raised stops writes; one that is disarmed does not.
+/// An alarm blocks writes until it is disarmed.
 async fn alarms(leader: Channel) -> Said {
     let mut said = Said::new();
     let mut maintenance = MaintenanceClient::new(leader.clone());
     let mut kv = KvClient::new(leader.clone());
     let mut leases = LeaseClient::new(leader);
-    // A member that nobody is: a quota that watches its own alarm leaves this one alone.
+    // Use a nonexistent member id, so that no member's quota check clears the alarm.
     let alarm =
         |action: AlarmAction, alarm: AlarmType| AlarmRequest { action: action.into(), member_id: 12, alarm: alarm.into() };
     let (get, on, off) = (AlarmAction::Get, AlarmAction::Activate, AlarmAction::Deactivate);
@@ -242,15 +242,15 @@ async fn alarms(leader: Channel) -> Said {
     said
 }
 
-/// What a client still has to say on a stream.
+/// The request half of a bidirectional stream.
 struct Outgoing<T>(mpsc::Receiver<T>);
 
 impl<T: Send + 'static> Outgoing<T> {
-    /// These, and then nothing, with the stream left open for a while.
+    /// Yields `messages`, then keeps the stream open for 30 s.
     fn of<const N: usize>(messages: [T; N]) -> Outgoing<T> {
         let (requests, outgoing) = mpsc::channel(N);
         for message in messages {
-            assert!(requests.try_send(message).is_ok(), "there is room for all");
+            assert!(requests.try_send(message).is_ok(), "channel is full");
         }
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_secs(30)).await;

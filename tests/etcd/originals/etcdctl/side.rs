@@ -1,4 +1,4 @@
-//! One of the two clusters that are compared, and the comparison.
+//! Harness that runs etcdctl against two clusters and compares the output.
 
 use crate::support::compare::{Printed, etcdctl, mask};
 use crate::support::{Cluster, Kind, etcdctls, peer};
@@ -6,13 +6,13 @@ use std::cell::RefCell;
 use std::fmt::{self, Write};
 use std::path::Path;
 
-/// A command line and what is typed into it. `{1}` … `{3}` are the endpoints, `{all}` all of them; the rest goes to the leader.
-/// Other names in braces are leases.
+/// A command line and its stdin, sent to the leader by default. `{1}` to `{3}` expand to one endpoint and `{all}` to all three.
+/// Other placeholders are defined at run time, such as lease ids.
 #[derive(Clone)]
 pub struct Step {
     pub arguments: Vec<String>,
     pub input: String,
-    /// What the lease that this grants is called afterwards.
+    /// Placeholder to define as the id that this step prints.
     pub grants: Option<&'static str>,
 }
 
@@ -28,7 +28,7 @@ pub fn grant(name: &'static str, line: &str) -> Step {
     Step { grants: Some(name), ..step(line) }
 }
 
-/// Splits at blanks; `''` is an empty word.
+/// Splits at spaces; `''` is an empty argument.
 fn words(line: &str) -> Vec<String> {
     line.split(' ').filter(|word| !word.is_empty()).map(|word| if word == "''" { String::new() } else { word.into() }).collect()
 }
@@ -41,7 +41,7 @@ impl fmt::Display for Step {
 }
 
 impl Step {
-    /// Listings come in order of ids, which differ.
+    /// Whether the output is ordered by ids, which differ between clusters.
     fn lists(&self) -> bool {
         let has = |wanted: &str| self.arguments.iter().any(|word| word == wanted);
         has("member") || has("endpoint") || has("alarm") || has("defrag") || (has("lease") && has("list")) || has("--keys")
@@ -59,7 +59,7 @@ impl Side {
     pub fn start(kind: Kind, flags: &[&str]) -> Side {
         let cluster = Cluster::start_with(&[kind; 3], flags, &[]);
         let leader = cluster.leader();
-        // Who leads differs from run to run: the leader is called L, the others by their order after it.
+        // The leader varies between runs, so call it L and the members after it A and B.
         let mut names = Vec::new();
         for (i, member) in cluster.members.iter().enumerate() {
             let name = ["L", "A", "B"][(i + 3 - leader) % 3];
@@ -76,17 +76,17 @@ impl Side {
         &self.cluster.members[(self.leader + offset) % 3].client
     }
 
-    /// From now on `{name}` is `value`.
+    /// Defines the placeholder `{name}`.
     pub fn call(&self, name: &str, value: &str) {
         self.leases.borrow_mut().push((name.to_owned(), value.to_owned()));
     }
 
-    /// What etcdctl prints, as it is.
+    /// Returns etcdctl's stdout without masking.
     pub fn ask(&self, program: &Path, line: &str) -> String {
         etcdctl(program, self.endpoint(0), &line.split(' ').collect::<Vec<_>>(), "").stdout
     }
 
-    /// The words with names replaced by what they are called here.
+    /// Returns the step's arguments with placeholders expanded.
     pub fn resolve(&self, step: &Step) -> Vec<String> {
         let all = self.cluster.endpoints().join(",");
         let resolve = |word: &String| {
@@ -119,7 +119,7 @@ impl Side {
     }
 }
 
-/// Compare listings as sets, of lines or of JSON objects.
+/// Sorts lines and JSON objects so that listings compare as sets.
 pub fn sorted(printed: &Printed) -> Printed {
     let stdout = parts_in_order(&printed.stdout).replace("},{", "},\n{").replace("[{", "[\n{").replace("}]", "},\n]");
     let mut lines: Vec<&str> = stdout.lines().collect();
@@ -129,9 +129,9 @@ pub fn sorted(printed: &Printed) -> Printed {
     Printed { code: printed.code, stdout: lines.join("\n"), stderr: errors.join("\n") }
 }
 
-/// A lease's keys come in Go's order of a map, and a new member's neighbours in that of their ids.
+/// Sorts a lease's keys, which are in Go map order, and `ETCD_INITIAL_CLUSTER`, which is in member id order.
 fn parts_in_order(text: &str) -> String {
-    let list = regex::Regex::new(r#"(keys\(\[|"keys":\[|ETCD_INITIAL_CLUSTER=)([^\]\n]*)"#).expect("a good pattern");
+    let list = regex::Regex::new(r#"(keys\(\[|"keys":\[|ETCD_INITIAL_CLUSTER=)([^\]\n]*)"#).expect("valid regex");
     let sorted = |found: &regex::Captures| {
         let by = if found[1].starts_with("keys") { " " } else { "," };
         let quoted = |letter| letter == '"' && found[1].ends_with('=');
@@ -142,7 +142,6 @@ fn parts_in_order(text: &str) -> String {
     list.replace_all(text, sorted).into_owned()
 }
 
-/// What differed so far.
 pub struct Wrong {
     version: &'static str,
     found: String,
@@ -154,18 +153,18 @@ impl Wrong {
         self.compared += 1;
         if expected != got {
             writeln!(self.found, "=== etcdctl {} {what}\n=== Go etcd: {expected}\n=== Quorate: {got}\n", self.version)
-                .expect("text grows");
+                .expect("write to String");
         }
     }
 }
 
-/// Runs `script` with each etcdctl against two new clusters, and fails with all differences at once. With `QUORATE_COMPARE=go` both
-/// are Go's: what differs then, no test may ask for.
+/// Runs `script` with each etcdctl version against two new clusters, and reports all differences together. With
+/// `QUORATE_COMPARE=go`, both clusters run Go etcd, which exposes nondeterministic output that tests must not compare.
 pub fn differences(script: impl Fn(&Path, &Side, &Side, &mut Wrong)) {
     differences_with(&["3.5.16", "3.4.23"], &[], script);
 }
 
-/// The same with etcdctl of these versions, and these flags for the members.
+/// Like [`compare_clusters`], with the given etcdctl versions and member flags.
 pub fn differences_with(versions: &[&str], flags: &[&str], script: impl Fn(&Path, &Side, &Side, &mut Wrong)) {
     let (Some(etcdctls), Some(_)) = (etcdctls(), peer("etcd-3.5.16/etcd")) else { return };
     let ours = if std::env::var_os("QUORATE_COMPARE").is_some_and(|kind| kind == "go") { Kind::Go } else { Kind::Quorate };

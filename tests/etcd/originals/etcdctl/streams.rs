@@ -1,4 +1,4 @@
-//! Commands that go on until somebody ends them: `watch`, `lease keep-alive`, `lock`, `elect`.
+//! Long-running commands: `watch`, `lease keep-alive`, `lock` and `elect`.
 
 use crate::etcd::originals::etcdctl::side::{Side, Step};
 use crate::support::compare::{Printed, command};
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// A command that runs, and what it has said so far.
+/// A running command and its output so far.
 pub struct Stream {
     child: Child,
     stdin: Option<ChildStdin>,
@@ -20,13 +20,13 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Starts `step`; what is to be typed is typed, and standard input stays open.
+    /// Starts `step`, writes its input and leaves stdin open.
     pub fn start(program: &Path, side: &Side, step: &Step) -> Stream {
         let arguments = side.resolve(step);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        let mut child = command(program, side.endpoint(0), &arguments).spawn().expect("etcdctl starts");
+        let mut child = command(program, side.endpoint(0), &arguments).spawn().expect("spawn etcdctl");
         let mut stdin = child.stdin.take().expect("piped");
-        stdin.write_all(step.input.as_bytes()).expect("it reads");
+        stdin.write_all(step.input.as_bytes()).expect("write to stdin");
         let said = Arc::new(Mutex::new(Vec::new()));
         let stdout = child.stdout.take().expect("piped");
         let stderr = child.stderr.take().expect("piped");
@@ -34,11 +34,11 @@ impl Stream {
         Stream { child, stdin: Some(stdin), said, readers }
     }
 
-    /// Waits until it has printed `text` so many times, or has ended. False after half a minute.
+    /// Waits until `text` has been printed `times` times. Returns false if the process exits first, or after 30 s.
     pub fn wait_for(&mut self, text: &str, times: usize) -> bool {
         let begin = Instant::now();
         while begin.elapsed() < Duration::from_secs(30) {
-            let ended = self.child.try_wait().expect("a status").is_some();
+            let ended = self.child.try_wait().expect("poll etcdctl").is_some();
             let said = String::from_utf8_lossy(&self.said.lock().expect("not poisoned")).matches(text).count();
             if said >= times {
                 return true;
@@ -51,38 +51,38 @@ impl Stream {
         false
     }
 
-    /// Whether it says nothing for a second.
+    /// Returns whether stdout is still empty after one second.
     pub fn is_silent(&mut self) -> bool {
         std::thread::sleep(Duration::from_secs(1));
         self.said.lock().expect("not poisoned").is_empty()
     }
 
-    /// Ends it, if it has not ended by itself; its exit code is compared only if it has. Not by SIGINT: what runs in the background may
-    /// ignore that.
+    /// Stops the process with SIGTERM, since background processes may ignore SIGINT. The exit code is compared only if the
+    /// process had already exited.
     pub fn end(mut self, side: &Side) -> Printed {
-        let by_itself = self.child.try_wait().expect("a status");
+        let by_itself = self.child.try_wait().expect("poll etcdctl");
         if by_itself.is_none() {
-            kill_process(Pid::from_child(&self.child), Signal::TERM).expect("a process of ours");
+            kill_process(Pid::from_child(&self.child), Signal::TERM).expect("send SIGTERM");
         }
         self.finish(by_itself.is_some(), side)
     }
 
-    /// Waits until it ends by itself.
+    /// Waits for the process to exit.
     pub fn join(self, side: &Side) -> Printed {
         self.finish(true, side)
     }
 
     fn finish(mut self, by_itself: bool, side: &Side) -> Printed {
-        // Standard input ends only for who waits for that: `watch -i` complains of it.
+        // Close stdin only when expecting a normal exit: `watch -i` reports EOF as an error.
         if by_itself {
             drop(self.stdin.take());
         }
-        let status = self.child.wait().expect("a status");
-        let mut said = self.readers.drain(..).map(|reader| reader.join().expect("a reader ends"));
-        let mut text = || String::from_utf8_lossy(&said.next().expect("one of two")).into_owned();
+        let status = self.child.wait().expect("wait for etcdctl");
+        let mut said = self.readers.drain(..).map(|reader| reader.join().expect("join reader thread"));
+        let mut text = || String::from_utf8_lossy(&said.next().expect("one reader per pipe")).into_owned();
         let (stdout, mut stderr) = (text(), text());
         if !by_itself {
-            // What it was asking when it was ended, if anything, is chance.
+            // Whether the signal interrupted a request depends on timing.
             stderr = stderr.lines().filter(|line| !line.contains("context canceled")).map(|line| format!("{line}\n")).collect();
         }
         side.mask(&Printed { code: status.code().filter(|_| by_itself), stdout, stderr })
@@ -99,14 +99,14 @@ fn read(mut from: impl Read + Send + 'static, said: Arc<Mutex<Vec<u8>>>) -> Join
     })
 }
 
-/// A watch, what happens meanwhile, and what it prints last.
+/// A watch command, the writes to run while it is active, and the text that marks the end of its output.
 pub struct Watch {
     pub step: Step,
     pub meanwhile: Vec<Step>,
     pub until: &'static str,
-    /// How often it prints that; never, if it is to be silent.
+    /// Expected occurrences of `until`. Zero means that no output is expected.
     pub times: usize,
-    /// Only lines that begin so are compared, as a set.
+    /// If set, compare only lines with this prefix, ignoring order.
     pub only: Option<&'static str>,
 }
 
@@ -115,12 +115,12 @@ impl Watch {
         Watch { step, meanwhile, until, times: 1, only: None }
     }
 
-    /// Two watchers print it.
+    /// Expects `until` twice.
     pub fn twice(self) -> Watch {
         Watch { times: 2, ..self }
     }
 
-    /// Nobody prints anything, for a second.
+    /// Expects no output for one second.
     pub fn silent(self) -> Watch {
         Watch { times: 0, ..self }
     }
@@ -146,13 +146,13 @@ impl Watch {
             printed.stdout = lines.join("\n");
         }
         if !complete {
-            printed.stderr.push_str("(it did not print what was waited for)");
+            printed.stderr.push_str("(expected output not seen)");
         }
         printed
     }
 }
 
-/// How many watchers the members count, by their own metrics.
+/// Sums the watcher count metric over all members.
 fn watchers(side: &Side) -> Option<u64> {
     let count = |offset: usize| -> Option<u64> {
         let metrics = http_get(side.endpoint(offset), "/metrics")?;
@@ -162,12 +162,12 @@ fn watchers(side: &Side) -> Option<u64> {
     (0..3).map(count).sum()
 }
 
-/// Nothing shall happen before the watch stands; one that is refused never does.
+/// Waits until the watch is registered, or until etcdctl exits because it was rejected.
 fn wait_for_a_watcher(side: &Side, before: Option<u64>, stream: &mut Stream) {
-    let before = before.expect("a member counts its watchers (etcd_debugging_mvcc_watcher_total)");
+    let before = before.expect("members export etcd_debugging_mvcc_watcher_total");
     let begin = Instant::now();
-    while watchers(side).is_none_or(|now| now <= before) && stream.child.try_wait().expect("a status").is_none() {
-        assert!(begin.elapsed() < Duration::from_secs(30), "no watch was made");
+    while watchers(side).is_none_or(|now| now <= before) && stream.child.try_wait().expect("poll etcdctl").is_none() {
+        assert!(begin.elapsed() < Duration::from_secs(30), "watch was not created");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

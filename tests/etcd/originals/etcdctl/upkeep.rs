@@ -1,9 +1,9 @@
-//! What operators ask: hashes, alarms, defragmentation, health.
+//! Maintenance commands: hashes, alarms, defragmentation and health.
 
 use crate::etcd::originals::etcdctl::side::{Step, step};
 
-/// Hashes are compared as they are: the same requests, up to the same revision, hash to the same number. No key may have a lease,
-/// whose id is part of what is hashed.
+/// Hashes are compared unmasked: the same requests produce the same hash at each revision. No key may have a lease, because lease
+/// ids are hashed too.
 pub fn hashes() -> Vec<Step> {
     vec![
         step("--endpoints={all} endpoint hashkv"),

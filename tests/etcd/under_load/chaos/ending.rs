@@ -1,4 +1,4 @@
-//! What is done and checked once the chaos is over.
+//! Final reads and checks, after all faults are healed.
 
 use crate::etcd::under_load::chaos::faults::Faults;
 use crate::etcd::under_load::chaos::holders::{FIRST_KEY, LAST_KEY};
@@ -18,19 +18,19 @@ use std::time::{Duration, Instant};
 
 /// The whole keyspace.
 const ALL: Step = Step::Range { from: 0, to: Key::MAX / 100 };
-/// Past revisions that are read as a whole at the end.
+/// Number of past revisions at which to read the whole keyspace.
 const SAMPLES: u64 = 30;
 
-/// With every member in good health: leases end, everybody is told the last of it, and every member says what it holds.
+/// Waits for all leases to expire, performs a final write, and reads each member's state. Requires a healthy cluster.
 pub async fn settle(scene: &Scene) {
     let begin = Instant::now();
     let leases = Call::one(Step::Range { from: FIRST_KEY, to: LAST_KEY });
     while !matches!(&ask(scene, 0, leases.clone()).await.told[..], [Told::Ranged(keys)] if keys.is_empty()) {
-        assert!(begin.elapsed() < Duration::from_secs(60), "leases that nobody renews still live after a minute");
+        assert!(begin.elapsed() < Duration::from_secs(60), "unrenewed leases did not expire within 60 s");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let last = ask(scene, 1, Call::one(Step::Put { key: 2 * KEYS, value: scene.value(), lease: 0 })).await.revision;
-    // Every member has it, and then they hold the same, now and in the past.
+    // Once every member has applied the final write, all must agree at current and past revisions.
     let mut chance = Chance::new(scene.seed, 5 << 32);
     for member in 0..scene.endpoints.len() {
         ask(scene, member, Call::one(ALL)).await;
@@ -44,16 +44,16 @@ pub async fn settle(scene: &Scene) {
     for member in 0..scene.endpoints.len() {
         let request = HashKvRequest { revision: last };
         let answer = MaintenanceClient::new(scene.channel(member)).hash_kv(request).await;
-        let answer = answer.unwrap_or_else(|status| panic!("m{} does not say its hash: {status}", member + 1)).into_inner();
+        let answer = answer.unwrap_or_else(|status| panic!("HashKV failed on m{}: {status}", member + 1)).into_inner();
         hashes.push((answer.hash, answer.compact_revision));
     }
     if hashes.iter().any(|hash| *hash != hashes[0]) {
-        scene.wrong(format!("the members' hashes at {last} differ (hash, compacted): {hashes:?}"));
+        scene.wrong(format!("members differ at revision {last}; (hash, compact revision): {hashes:?}"));
     }
     scene.last.store(last, Ordering::SeqCst);
 }
 
-/// Asks a member that has no reason not to answer, and puts the answer on record. What is compacted by now is answered by nobody.
+/// Executes `call` on a healthy member and records it. A read of a compacted revision returns an empty result.
 async fn ask(scene: &Scene, member: usize, call: Call) -> Answer {
     let mut kv = KvClient::new(scene.channel(member)).max_decoding_message_size(usize::MAX);
     let called = scene.now();
@@ -62,34 +62,34 @@ async fn ask(scene: &Scene, member: usize, call: Call) -> Answer {
         Ok(Err(wire::Failure::Compacted)) if call.revision > 0 => {
             return Answer { revision: call.revision, succeeded: false, told: Vec::new() };
         }
-        other => panic!("after everything was healed, m{} does not answer {call:?}: {other:?}", member + 1),
+        other => panic!("m{} failed {call:?} after all faults were healed: {other:?}", member + 1),
     };
     scene.record().done.push(Done { client: 2_000, call, called, answer: Some((scene.now(), answer.clone())) });
     answer
 }
 
-/// All checks, and what to print if they hold.
+/// Runs all checkers. Returns a summary or the first violation.
 pub fn check(scene: &Scene, faults: &Faults) -> Result<String, String> {
     let took = Duration::from_nanos(scene.now());
     let record = std::mem::take(&mut *scene.record());
     if let Some(wrong) = record.wrong.first() {
         return Err(wrong.clone());
     }
-    let audit = record.watched.iter().find(|watched| watched.name == "everything").expect("it never stops");
+    let audit = record.watched.iter().find(|watched| watched.name == "everything").expect("audit watcher is recorded");
     let log = linear::check(&record.done, &ghost(audit)?)?;
     record.watched.iter().try_for_each(|watched| watched::check(&log, watched, &record.compacted))?;
     let expired = leased::check(&log, &record.leased, &ends(&record.watched))?;
     Ok(summary(scene, faults, &record, &log, expired, took))
 }
 
-/// What the watcher of everything saw, by revision.
+/// Groups the audit watcher's events by revision.
 fn ghost(audit: &Watched) -> Result<Vec<(i64, Vec<Seen>)>, String> {
     let mut ghost: Vec<(i64, Vec<Seen>)> = Vec::new();
     for heard in &audit.heard {
         let Heard::Event { revision, key, now, .. } = *heard else { continue };
         match ghost.last_mut() {
             Some((last, _)) if *last > revision => {
-                return Err(format!("the watcher of everything heard {revision} after {last}: doubled or out of order"));
+                return Err(format!("audit watcher received revision {revision} after {last}: duplicated or out of order"));
             }
             Some((last, seen)) if *last == revision => seen.push((key, now)),
             _ => ghost.push((revision, vec![(key, now)])),
@@ -98,7 +98,7 @@ fn ghost(audit: &Watched) -> Result<Vec<(i64, Vec<Seen>)>, String> {
     Ok(ghost)
 }
 
-/// When anybody first heard that a lease's key is gone.
+/// Returns the earliest time at which any watcher saw each leased key deleted.
 fn ends(watched: &[Watched]) -> HashMap<Key, u64> {
     let mut ends: HashMap<Key, u64> = HashMap::new();
     for heard in watched.iter().flat_map(|watched| &watched.heard) {
@@ -118,7 +118,7 @@ fn summary(scene: &Scene, faults: &Faults, record: &Record, log: &Log, expired: 
     for done in &record.done {
         let kind = match &done.call {
             call if !call.guards.is_empty() || call.then.len() > 1 => "transactions",
-            call if call.revision > 0 => "reads of the past",
+            call if call.revision > 0 => "historical reads",
             call if call.serializable => "serializable reads",
             call => match call.then[0] {
                 Step::Put { .. } => "puts",
@@ -135,11 +135,11 @@ fn summary(scene: &Scene, faults: &Faults, record: &Record, log: &Log, expired: 
     let counts = &faults.counts;
     let revoked = record.leased.iter().filter(|lease| lease.revoked.is_some()).count();
     format!(
-        "chaos: {} operations in {:.0} s: {answered} answers checked and {} writes of unknown outcome settled ({})\n\
-         chaos: {} revisions, {} compactions; {} kills of {} processes, {} partitions, {} pauses, {} times slow; {} MB carried\n\
-         chaos: {} watchers heard {} events and {} bookmarks in {} streams; {} went on after a compaction\n\
-         chaos: {} leases, renewed {} times; {expired} expired, none early; {revoked} given back\n\
-         chaos: linearizable, nothing lost, nothing doubled, all members alike",
+        "chaos: {} operations in {:.0} s: {answered} responses checked, {} indeterminate writes resolved ({})\nchaos: {} \
+         revisions, {} compactions; {} kills of {} processes, {} partitions, {} pauses, {} slowdowns; {} MB proxied\nchaos: \
+         {} watchers received {} events and {} bookmarks on {} streams; {} resumed after a compaction\nchaos: {} leases, \
+         renewed {} times; {expired} expired, none early; {revoked} revoked\nchaos: linearizable, nothing lost or \
+         duplicated, all members consistent",
         scene.operations,
         took.as_secs_f64(),
         record.done.len() - answered,

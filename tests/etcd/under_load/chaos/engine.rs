@@ -1,10 +1,10 @@
-//! A thread on which tasks run.
+//! A Tokio runtime on a dedicated thread.
 
 use std::thread::JoinHandle;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-/// Ends with the value.
+/// Shuts down on drop.
 pub struct Engine {
     handle: Handle,
     stop: Option<oneshot::Sender<()>>,
@@ -13,13 +13,13 @@ pub struct Engine {
 
 impl Engine {
     pub fn start(name: &str) -> Engine {
-        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = Builder::new_current_thread().enable_all().build().expect("build runtime");
         let handle = runtime.handle().clone();
         let (stop, stopped) = oneshot::channel();
         let run = move || {
             let _ = runtime.block_on(stopped);
         };
-        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("a thread");
+        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("spawn thread");
         Engine { handle, stop: Some(stop), thread: Some(thread) }
     }
 
@@ -31,11 +31,11 @@ impl Engine {
 impl Drop for Engine {
     fn drop(&mut self) {
         drop(self.stop.take());
-        // Whoever panics shall not wait for the others.
+        // Do not block while unwinding.
         if !std::thread::panicking()
             && let Some(thread) = self.thread.take()
         {
-            thread.join().expect("its tasks do not panic");
+            thread.join().expect("join runtime thread");
         }
     }
 }

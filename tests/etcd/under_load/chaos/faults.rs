@@ -1,4 +1,4 @@
-//! What happens to the members while clients work: deaths, partitions, pauses.
+//! Fault injection: crashes, partitions, network delays and pauses.
 
 use crate::etcd::under_load::chaos::proxy::{CLIENTS, Flow, Flows, MEMBERS, Network, OPEN};
 use crate::etcd::under_load::chaos::scene::{Chance, Scene};
@@ -12,24 +12,20 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use tonic::transport::Endpoint;
 
-/// What can happen.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Fault {
-    /// One member, the leader rather than another, dies at once and is started again.
+    /// Kills one member, usually the leader, and restarts it.
     Kill,
-    /// Two die.
     KillTwo,
-    /// All die.
     KillAll,
-    /// The network falls apart in some way.
     Partition,
-    /// The network is slow.
+    /// Adds network latency.
     Slow,
-    /// A member stands still, and goes on with an old idea of the time (SIGSTOP, SIGCONT).
+    /// Suspends a member with SIGSTOP. It resumes with a stale view of time.
     Pause,
 }
 
-/// How often what happened.
+/// Number of injected faults of each kind.
 #[derive(Default, Debug)]
 pub struct Counts {
     pub kills: u32,
@@ -39,7 +35,7 @@ pub struct Counts {
     pub pauses: u32,
 }
 
-/// The cluster and its network, in the hands of whoever breaks them.
+/// Owns the cluster and its network, and injects faults into them.
 pub struct Faults {
     pub cluster: Cluster,
     pub network: Network,
@@ -51,11 +47,11 @@ pub struct Faults {
 
 impl Faults {
     pub fn new(cluster: Cluster, network: Network, pids: Arc<[AtomicU32; MEMBERS]>, seed: u64) -> Faults {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
         Faults { cluster, network, pids, chance: Chance::new(seed, 4 << 32), counts: Counts::default(), runtime }
     }
 
-    /// So many kills and partitions, and some pauses and slow hours, spread evenly over the operations.
+    /// Injects the given numbers of kills and partitions, plus some pauses and slowdowns, evenly spaced over the workload.
     pub fn run(&mut self, kills: u32, partitions: u32, scene: &Scene) {
         let mut plan: Vec<Fault> = (0..kills)
             .map(|kill| match kill % 5 {
@@ -94,7 +90,7 @@ impl Faults {
             }
             Fault::Slow => {
                 let delay = Duration::from_millis(1 + self.chance.below(30));
-                eprintln!("chaos: every piece waits {delay:?}");
+                eprintln!("chaos: delaying each chunk by {delay:?}");
                 let mut flows = [[Flow::Slow(delay); MEMBERS + 1]; MEMBERS + 1];
                 flows[CLIENTS] = OPEN[CLIENTS];
                 self.network.set(flows);
@@ -102,14 +98,14 @@ impl Faults {
                 return self.last(1_000, 2_000);
             }
             Fault::Pause => {
-                eprintln!("chaos: m{} stands still", target + 1);
+                eprintln!("chaos: pausing m{}", target + 1);
                 self.signal(target, Signal::STOP);
                 self.counts.pauses += 1;
                 self.last(500, 4_000);
                 return self.signal(target, Signal::CONT);
             }
         };
-        eprintln!("chaos: {victims:?} die");
+        eprintln!("chaos: killing {victims:?}");
         for &victim in victims {
             self.signal(victim, Signal::KILL);
         }
@@ -121,23 +117,23 @@ impl Faults {
         self.last(50, 1_500);
     }
 
-    /// How the network falls apart around `target`.
+    /// Chooses a random partition that involves `target`.
     fn partition(&mut self, target: usize) -> Flows {
         let flow = if self.chance.one_in(2) { Flow::Cut } else { Flow::Held };
         let others = (0..MEMBERS).filter(|&other| other != target);
         let mut flows = OPEN;
         match self.chance.below(5) {
-            // Alone, but for clients, who must not be told anything stale.
+            // Isolated from peers but reachable by clients, which must not get stale responses.
             0 => others.for_each(|other| (flows[target][other], flows[other][target]) = (flow, flow)),
-            // Alone.
+            // Fully isolated.
             1 => (0..=CLIENTS)
                 .filter(|&other| other != target)
                 .for_each(|other| (flows[target][other], flows[other][target]) = (flow, flow)),
-            // It hears, and is not heard.
+            // Outbound peer traffic is blocked.
             2 => others.for_each(|other| flows[target][other] = Flow::Held),
-            // It is heard, and does not hear.
+            // Inbound peer traffic is blocked.
             3 => others.for_each(|other| flows[other][target] = Flow::Held),
-            // Two do not hear each other; the third hears both.
+            // Partial partition: two members are disconnected, and the third reaches both.
             _ => {
                 let other = (target + 1) % MEMBERS;
                 (flows[target][other], flows[other][target]) = (flow, flow);
@@ -146,12 +142,12 @@ impl Faults {
         flows
     }
 
-    /// A fault lasts as long as it does: nothing else ends it.
+    /// Keeps the current fault active for a random duration.
     fn last(&mut self, at_least: u64, more: u64) {
         std::thread::sleep(Duration::from_millis(at_least + self.chance.below(more)));
     }
 
-    /// Ends all faults, and waits until every member serves.
+    /// Removes all faults and waits until every member is healthy.
     pub fn heal(&mut self) {
         self.network.set(OPEN);
         for (member, pid) in self.cluster.members.iter_mut().zip(self.pids.iter()) {
@@ -164,16 +160,16 @@ impl Faults {
     }
 
     fn signal(&self, member: usize, signal: Signal) {
-        let pid = Pid::from_raw(self.cluster.members[member].pid() as i32).expect("a process");
-        kill_process(pid, signal).expect("a process of ours");
+        let pid = Pid::from_raw(self.cluster.members[member].pid() as i32).expect("valid PID");
+        kill_process(pid, signal).expect("send signal");
     }
 
-    /// Who leads, by its own account in the highest term.
+    /// Returns the member that claims leadership in the highest term.
     fn leader(&self) -> Option<usize> {
         self.runtime.block_on(async {
             let mut found: Option<(u64, usize)> = None;
             for (index, member) in self.cluster.members.iter().enumerate() {
-                let endpoint = Endpoint::from_shared(member.client.clone()).expect("a good address");
+                let endpoint = Endpoint::from_shared(member.client.clone()).expect("valid URL");
                 let mut client = MaintenanceClient::new(endpoint.connect_lazy());
                 let answer = tokio::time::timeout(Duration::from_secs(1), client.status(StatusRequest {})).await;
                 let Ok(Ok(status)) = answer else { continue };
@@ -188,7 +184,7 @@ impl Faults {
     }
 }
 
-/// Waits until so many operations were called; clients that call nothing for a minute are a finding.
+/// Waits until `calls` operations have been invoked. Panics after 60 s without progress.
 fn wait_for_calls(calls: u64, scene: &Scene) {
     let (mut before, mut since) = (0, Instant::now());
     loop {
@@ -201,14 +197,13 @@ fn wait_for_calls(calls: u64, scene: &Scene) {
         }
         assert!(
             since.elapsed() < Duration::from_secs(60),
-            "for a minute, no client could do anything: {called} of {} operations",
+            "no client progress for 60 s, at {called} of {} operations",
             scene.operations
         );
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-/// A partition in words.
 struct Shown<'a>(&'a Flows);
 
 impl fmt::Display for Shown<'_> {

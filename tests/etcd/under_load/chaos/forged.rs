@@ -1,4 +1,4 @@
-//! The checkers find what is wrong: on histories that are forged.
+//! Verifies that the checkers reject invalid histories.
 
 use crate::etcd::under_load::chaos::leased::{self, Leased};
 use crate::etcd::under_load::chaos::linear::{self, Log, Seen};
@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// A store that does one thing at a time, and a client that asks it, a microsecond each.
+/// A sequential store that records a valid history, one operation per microsecond.
 #[derive(Default)]
 struct Honest {
     state: State,
@@ -47,11 +47,11 @@ impl Honest {
     }
 
     fn wrong(&self) -> String {
-        self.check().expect_err("a forged history")
+        self.check().expect_err("history is invalid")
     }
 }
 
-/// Some of everything.
+/// Builds a history with every kind of operation.
 fn honest() -> Honest {
     let mut store = Honest::default();
     store.put(1, 10);
@@ -77,13 +77,13 @@ fn held(value: u64, revision: i64, version: i64) -> Held {
 
 #[test]
 fn an_honest_history_is_accepted() {
-    let log = honest().check().expect("an honest history");
+    let log = honest().check().expect("history is valid");
     assert_eq!(log.head(), 6);
 }
 
 #[test]
 fn a_lost_write_is_found() {
-    // Acknowledged, and nobody ever sees it: the revision belongs to another's write.
+    // An acknowledged write whose revision belongs to another write.
     let mut store = honest();
     let revision = store.head();
     let lost = Answer { revision, succeeded: true, told: vec![Told::Put(None)] };
@@ -93,11 +93,11 @@ fn a_lost_write_is_found() {
         called: 0,
         answer: Some((1, lost)),
     });
-    assert!(store.wrong().contains("two writes were told"), "{}", store.wrong());
-    // Or the history ends before it.
-    store.done.last_mut().expect("pushed").answer.as_mut().expect("answered").1.revision = revision + 1;
-    assert!(store.wrong().contains("a write is lost"), "{}", store.wrong());
-    // Or its revision was made by something else.
+    assert!(store.wrong().contains("two writes were acknowledged"), "{}", store.wrong());
+    // The history ends before the write's revision.
+    store.done.last_mut().expect("history is not empty").answer.as_mut().expect("operation completed").1.revision = revision + 1;
+    assert!(store.wrong().contains("lost write"), "{}", store.wrong());
+    // The watcher saw a different change at the write's revision.
     let mut store = honest();
     store.ghost[0].1[0].1 = Some(held(77, 2, 1));
     assert!(store.wrong().contains("was acknowledged as"), "{}", store.wrong());
@@ -105,28 +105,27 @@ fn a_lost_write_is_found() {
 
 #[test]
 fn a_stale_read_is_found() {
-    // By its revision: it holds at an earlier one than was answered before it was called.
+    // The read's revision precedes a write that completed before the read was invoked.
     let mut store = Honest::default();
     store.put(1, 10);
     store.put(1, 11);
-    let (_, answer) = store.read(1).answer.as_mut().expect("answered");
+    let (_, answer) = store.read(1).answer.as_mut().expect("operation completed");
     *answer = Answer { revision: 2, succeeded: true, told: vec![Told::Ranged(vec![(1, held(10, 2, 1))])] };
-    assert!(store.wrong().contains("a stale read"), "{}", store.wrong());
-    // Asked for what one member knows, that is an honest answer.
-    store.done.last_mut().expect("pushed").call.serializable = true;
-    store.check().expect("a serializable read may be old");
-    // By its content.
-    store.done.last_mut().expect("pushed").answer.as_mut().expect("answered").1.revision = 3;
-    assert!(store.wrong().contains("a stale or wrong read"), "{}", store.wrong());
+    assert!(store.wrong().contains("stale read"), "{}", store.wrong());
+    store.done.last_mut().expect("history is not empty").call.serializable = true;
+    store.check().expect("a serializable read may be stale");
+    // The revision is current, but the value is stale.
+    store.done.last_mut().expect("history is not empty").answer.as_mut().expect("operation completed").1.revision = 3;
+    assert!(store.wrong().contains("stale or incorrect read"), "{}", store.wrong());
 }
 
 #[test]
 fn a_write_that_takes_effect_before_it_was_called_is_found() {
     let mut store = Honest::default();
     store.put(1, 10).called = 5_000;
-    store.done[0].answer.as_mut().expect("answered").0 = 6_000;
+    store.done[0].answer.as_mut().expect("operation completed").0 = 6_000;
     store.put(1, 11);
-    assert!(store.wrong().contains("a stale write"), "{}", store.wrong());
+    assert!(store.wrong().contains("stale write"), "{}", store.wrong());
 }
 
 #[test]
@@ -142,25 +141,25 @@ fn a_change_that_nobody_asked_for_is_found() {
     let mut store = Honest::default();
     store.put(1, 10);
     store.ghost.push((3, vec![(1, None)]));
-    assert!(store.wrong().contains("nobody deleted"), "{}", store.wrong());
+    assert!(store.wrong().contains("no client deleted"), "{}", store.wrong());
     store.ghost[1].1[0].1 = Some(held(11, 3, 2));
-    assert!(store.wrong().contains("nobody put"), "{}", store.wrong());
-    // A client that never learned whether its delete worked explains it.
+    assert!(store.wrong().contains("no client wrote"), "{}", store.wrong());
+    // An indeterminate delete accounts for the change.
     store.ghost[1].1[0].1 = None;
     let delete = Call::one(Step::Delete { from: 0, to: 5 });
     store.done.push(Done { client: 2, call: delete, called: 0, answer: None });
-    store.check().expect("somebody deleted it");
+    store.check().expect("deletion is accounted for");
 }
 
 #[test]
 fn a_swap_on_a_wrong_guess_is_found() {
     let mut store = honest();
-    let failed = store.done.iter_mut().filter(|done| !done.call.guards.is_empty()).nth(1).expect("the second swap");
-    failed.answer.as_mut().expect("answered").1.succeeded = true;
-    assert!(store.wrong().contains("wrong read"), "{}", store.wrong());
+    let failed = store.done.iter_mut().filter(|done| !done.call.guards.is_empty()).nth(1).expect("history has two swaps");
+    failed.answer.as_mut().expect("operation completed").1.succeeded = true;
+    assert!(store.wrong().contains("incorrect read"), "{}", store.wrong());
 }
 
-/// Everything that happened, as an honest watcher hears it.
+/// Builds the history of a watcher that received every event in `log`.
 fn heard(log: &Log) -> Watched {
     let heard = log
         .from(1)
@@ -177,13 +176,13 @@ fn heard(log: &Log) -> Watched {
     Watched { name: "forged".into(), to: 100, start: 1, end: log.head(), heard, puts, deletes, before, ..Watched::default() }
 }
 
-/// What the checker says of an honest watcher that was tampered with.
+/// Applies `tamper` to a valid watch history and returns the checker's error.
 fn tampered(tamper: impl FnOnce(&mut Vec<Heard>)) -> String {
-    let log = honest().check().expect("an honest history");
+    let log = honest().check().expect("history is valid");
     let mut watched = heard(&log);
-    watched::check(&log, &watched, &[]).expect("an honest watcher");
+    watched::check(&log, &watched, &[]).expect("watch history is valid");
     tamper(&mut watched.heard);
-    watched::check(&log, &watched, &[]).expect_err("a forged watcher")
+    watched::check(&log, &watched, &[]).expect_err("tampering is detected")
 }
 
 #[test]
@@ -199,18 +198,18 @@ fn a_lost_event_is_found() {
         heard.insert(2, Heard::Bookmark { revision: 4 });
     });
     assert!(wrong.contains("a bookmark at 4 came before"), "{wrong}");
-    // The watcher of everything is the measure of all: what it did not hear is missed, too.
+    // The audit watcher is the reference for all checks, so gaps in its events must be detected too.
     let mut store = honest();
     store.ghost.remove(2);
-    assert!(store.wrong().contains("nobody saw what made revision 4"), "{}", store.wrong());
+    assert!(store.wrong().contains("audit log is missing revision 4"), "{}", store.wrong());
 }
 
 #[test]
 fn a_doubled_event_is_found() {
     let wrong = tampered(|heard| heard.insert(2, heard[1]));
-    assert!(wrong.contains("was doubled"), "{wrong}");
+    assert!(wrong.contains("was duplicated"), "{wrong}");
     let wrong = tampered(|heard| heard.insert(4, heard[1]));
-    assert!(wrong.contains("doubled or out of order"), "{wrong}");
+    assert!(wrong.contains("duplicated or out of order"), "{wrong}");
 }
 
 #[test]
@@ -218,7 +217,7 @@ fn events_out_of_order_or_split_are_found() {
     let wrong = tampered(|heard| heard.swap(1, 2));
     assert!(wrong.contains("out of order") || wrong.contains("lost"), "{wrong}");
     let wrong = tampered(|heard| {
-        let Some(Heard::Event { response, .. }) = heard.last_mut() else { panic!("the last is an event") };
+        let Some(Heard::Event { response, .. }) = heard.last_mut() else { panic!("expected an event") };
         *response += 1;
     });
     assert!(wrong.contains("was split"), "{wrong}");
@@ -229,23 +228,23 @@ fn events_out_of_order_or_split_are_found() {
 #[test]
 fn an_event_with_another_value_is_found() {
     let wrong = tampered(|heard| {
-        let Heard::Event { now: Some(held), .. } = &mut heard[1] else { panic!("a put") };
+        let Heard::Event { now: Some(held), .. } = &mut heard[1] else { panic!("expected a put event") };
         held.value += 1;
     });
-    assert!(wrong.contains("heard as"), "{wrong}");
+    assert!(wrong.contains("received as"), "{wrong}");
 }
 
 #[test]
 fn a_missing_previous_value_is_found() {
-    let log = honest().check().expect("an honest history");
+    let log = honest().check().expect("history is valid");
     let mut watched = heard(&log);
-    let Heard::Event { before, at, .. } = &mut watched.heard[1] else { panic!("a put") };
+    let Heard::Event { before, at, .. } = &mut watched.heard[1] else { panic!("expected a put event") };
     (*before, *at) = (None, 10);
-    let wrong = watched::check(&log, &watched, &[]).expect_err("nobody compacted it");
+    let wrong = watched::check(&log, &watched, &[]).expect_err("no compaction happened");
     assert!(wrong.contains("before 3"), "{wrong}");
-    watched::check(&log, &watched, &[(9, 2)]).expect_err("what was compacted is older");
-    watched::check(&log, &watched, &[(11, 3)]).expect_err("it was compacted afterwards");
-    watched::check(&log, &watched, &[(9, 3)]).expect("it was compacted");
+    watched::check(&log, &watched, &[(9, 2)]).expect_err("compaction does not reach the event");
+    watched::check(&log, &watched, &[(11, 3)]).expect_err("compaction happened after the event");
+    watched::check(&log, &watched, &[(9, 3)]).expect("previous value was compacted");
 }
 
 #[test]
@@ -253,19 +252,19 @@ fn an_early_revocation_is_found() {
     let mut store = Honest::default();
     store.call(Call::one(Step::Put { key: 5, value: 50, lease: 77 }));
     store.ghost.push((3, vec![(5, None)]));
-    let log = store.check().expect("a lease's end is nobody's delete");
+    let log = store.check().expect("lease expiry needs no delete request");
     let lease = Leased { id: 77, key: 5, renewed: vec![(0, 2), (SECOND, 2)], revoked: None };
     let gone = |at: u64| HashMap::from([(5, at)]);
     assert_eq!(leased::check(&log, std::slice::from_ref(&lease), &gone(3 * SECOND)), Ok(1));
-    let wrong = leased::check(&log, std::slice::from_ref(&lease), &gone(3 * SECOND - 1)).expect_err("too early");
+    let wrong = leased::check(&log, std::slice::from_ref(&lease), &gone(3 * SECOND - 1)).expect_err("lease expired early");
     assert!(wrong.contains("was revoked early"), "{wrong}");
-    // Given back, it may end at once, and not before.
+    // A revoked lease may end at the time of the request, but not before.
     let given_back = Leased { revoked: Some(2 * SECOND), ..lease.clone() };
     assert_eq!(leased::check(&log, std::slice::from_ref(&given_back), &gone(2 * SECOND)), Ok(0));
-    leased::check(&log, &[given_back], &gone(2 * SECOND - 1)).expect_err("too early");
-    // And one that nobody renews must end.
+    leased::check(&log, &[given_back], &gone(2 * SECOND - 1)).expect_err("key was deleted before the revocation");
+    // A lease that is not renewed must expire.
     store.ghost.pop();
-    let log = store.check().expect("a lease that lives");
-    let wrong = leased::check(&log, &[lease], &HashMap::new()).expect_err("it lives");
-    assert!(wrong.contains("never ended"), "{wrong}");
+    let log = store.check().expect("history is valid");
+    let wrong = leased::check(&log, &[lease], &HashMap::new()).expect_err("lease never expired");
+    assert!(wrong.contains("never expired"), "{wrong}");
 }

@@ -1,4 +1,4 @@
-//! Clients that hold leases, renew them for a while, and then give them back or die.
+//! Clients that acquire leases, renew them for a while, and then revoke or abandon them.
 
 use crate::etcd::under_load::chaos::leased::Leased;
 use crate::etcd::under_load::chaos::load::KEYS;
@@ -14,15 +14,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Keys of leases lie above all others.
+/// Start of the range of leased keys, which is above all other keys.
 pub const FIRST_KEY: Key = 3 * KEYS;
 pub const LAST_KEY: Key = 90_000_000;
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The next key that hangs on a lease.
+/// Allocates the next leased key.
 pub struct Keys(pub AtomicU32);
 
-/// One client: one lease after the other until the test is over.
+/// Holds one lease at a time until the test stops.
 pub async fn holder(number: u32, keys: Arc<Keys>, scene: Arc<Scene>) {
     let mut chance = Chance::new(scene.seed, (3 << 32) + u64::from(number));
     let mut member = number as usize;
@@ -48,7 +48,7 @@ pub async fn holder(number: u32, keys: Arc<Keys>, scene: Arc<Scene>) {
     }
 }
 
-/// Puts the lease's key; whether that was acknowledged.
+/// Attaches the lease's key. Returns whether the put was acknowledged.
 async fn put(number: u32, lease: &Leased, member: usize, scene: &Scene) -> bool {
     let call = Call::one(Step::Put { key: lease.key, value: scene.value(), lease: lease.id });
     let called = scene.now();
@@ -67,12 +67,12 @@ async fn put(number: u32, lease: &Leased, member: usize, scene: &Scene) -> bool 
     acknowledged
 }
 
-/// Renews the lease every third of its time, for a while; then gives it back, or leaves it to expire.
+/// Renews the lease a random number of times, then revokes it or lets it expire.
 async fn hold(lease: &mut Leased, member: &mut usize, ttl: i64, chance: &mut Chance, scene: &Scene) {
     let renewals = chance.below(7);
     let mut stream = None;
     for _ in 0..renewals {
-        // Most are punctual; some renew at the last moment.
+        // Usually renew at a third of the TTL, and sometimes close to expiry.
         let pause = ttl as u64 * if chance.one_in(4) { 800 } else { 333 };
         tokio::time::sleep(Duration::from_millis(pause)).await;
         if scene.is_over() {
@@ -80,7 +80,7 @@ async fn hold(lease: &mut Leased, member: &mut usize, ttl: i64, chance: &mut Cha
         }
         let sent = scene.now();
         match tokio::time::timeout(PATIENCE, renew(&mut stream, *member, lease.id, scene)).await {
-            // It is over: nobody may renew what has expired.
+            // The lease has expired and cannot be renewed.
             Ok(Some(answer)) if answer.ttl <= 0 => return,
             Ok(Some(answer)) => lease.renewed.push((sent, answer.ttl)),
             _ => {
@@ -98,7 +98,7 @@ async fn hold(lease: &mut Leased, member: &mut usize, ttl: i64, chance: &mut Cha
 
 type KeepAlive = (mpsc::Sender<LeaseKeepAliveRequest>, Streaming<LeaseKeepAliveResponse>);
 
-/// One renewal, on a stream that is opened where there is none.
+/// Sends one keep-alive, opening the stream if necessary.
 async fn renew(stream: &mut Option<KeepAlive>, member: usize, id: i64, scene: &Scene) -> Option<LeaseKeepAliveResponse> {
     if stream.is_none() {
         let (requests, outgoing) = mpsc::channel(1);

@@ -1,17 +1,16 @@
-//! Whether what clients were told is what one store would have told them that did one thing at a time, each between its call and
-//! its answer.
+//! Linearizability checker.
 //!
-//! Answers carry the revision at which they hold, so nothing has to be searched for (deciding linearizability in general takes
-//! exponential time): operations are sorted by it and replayed on a model, every answer is compared, and one sweep over time shows
-//! whether the order contradicts it: O(n log n). A write whose outcome no client learned is settled from what a watcher saw.
+//! Checking linearizability takes exponential time in general, but each response carries its revision, so no search is needed.
+//! Operations are sorted by revision and replayed on a model, each response is compared, and one sweep checks that order against
+//! real time, in O(n log n) overall. Indeterminate writes are resolved from the audit watcher's events.
 
 use crate::etcd::under_load::chaos::model::{Change, Done, Held, Key, State, Step};
 use std::collections::{BTreeMap, HashMap};
 
-/// A change as a watcher saw it, without what was before.
+/// A change observed by a watcher, without the previous value.
 pub type Seen = (Key, Option<Held>);
 
-/// What happened, by revision; the first change makes revision 2.
+/// All changes, indexed by revision from [`Log::FIRST`].
 #[derive(Debug, Default)]
 pub struct Log {
     pub changes: Vec<Vec<Change>>,
@@ -33,7 +32,7 @@ impl Log {
     }
 }
 
-/// Replays `done` along `ghost`: all changes from the first revision on, as they were seen. The first contradiction, in plain words.
+/// Replays `operations` against `audit_log`, the observed changes of every revision. Fails with the first violation.
 pub fn check(done: &[Done], ghost: &[(i64, Vec<Seen>)]) -> Result<Log, String> {
     let unknown = Unknown::of(done);
     let mut writes: BTreeMap<i64, usize> = BTreeMap::new();
@@ -44,7 +43,7 @@ pub fn check(done: &[Done], ghost: &[(i64, Vec<Seen>)]) -> Result<Log, String> {
             reads.push((if operation.call.revision > 0 { operation.call.revision } else { answer.revision }, index));
         } else if let Some(other) = writes.insert(answer.revision, index) {
             return Err(format!(
-                "two writes were told that they made revision {}: {:?} and {:?}",
+                "two writes were acknowledged at revision {}: {:?} and {:?}",
                 answer.revision, done[other], operation
             ));
         }
@@ -62,7 +61,7 @@ pub fn check(done: &[Done], ghost: &[(i64, Vec<Seen>)]) -> Result<Log, String> {
     check_reads(&state, Log::FIRST - 1, &mut reads)?;
     for (revision, seen) in ghost {
         if *revision != log.head() + 1 {
-            return Err(format!("nobody saw what made revision {}; the next that was seen is {revision}", log.head() + 1));
+            return Err(format!("audit log is missing revision {}; the next is {revision}", log.head() + 1));
         }
         let changes = match writes.remove(revision) {
             Some(index) => {
@@ -70,7 +69,7 @@ pub fn check(done: &[Done], ghost: &[(i64, Vec<Seen>)]) -> Result<Log, String> {
                 let changes = compare(&state, operation)?;
                 let alike = changes.len() == seen.len() && changes.iter().zip(seen).all(|(c, s)| (c.key, c.now) == *s);
                 if !alike {
-                    return Err(format!("revision {revision} was acknowledged as {operation:?}, but seen as {seen:?}"));
+                    return Err(format!("revision {revision} was acknowledged as {operation:?}, but observed as {seen:?}"));
                 }
                 changes
             }
@@ -92,7 +91,7 @@ pub fn check(done: &[Done], ghost: &[(i64, Vec<Seen>)]) -> Result<Log, String> {
     }
     if let Some((revision, index)) = writes.pop_first() {
         return Err(format!(
-            "a write is lost: revision {revision} was acknowledged, but the history ends at {}: {:?}",
+            "lost write: revision {revision} was acknowledged, but the history ends at {}: {:?}",
             log.head(),
             done[index]
         ));
@@ -106,25 +105,25 @@ pub fn check(done: &[Done], ghost: &[(i64, Vec<Seen>)]) -> Result<Log, String> {
     Ok(log)
 }
 
-/// Checks an answer against the state in which it holds; gives the changes that it made.
+/// Checks a response against the model and returns the operation's changes.
 fn compare(state: &State, operation: &Done) -> Result<Vec<Change>, String> {
-    let (_, told) = operation.answer.as_ref().expect("only answered operations are compared");
+    let (_, told) = operation.answer.as_ref().expect("only completed operations are compared");
     let (mut expected, changes) = state.answer(&operation.call, told.revision);
-    // A range has no outcome but what it found.
+    // `succeeded` is meaningless without comparisons.
     if operation.call.guards.is_empty() {
         expected.succeeded = told.succeeded;
     }
     if expected == *told {
         return Ok(changes);
     }
-    let kind = if changes.is_empty() { "a stale or wrong read" } else { "a wrong answer to a write" };
+    let kind = if changes.is_empty() { "stale or incorrect read" } else { "incorrect write response" };
     Err(format!(
-        "{kind} at revision {}: client {} called {:?}\n  was told {:?}\n  expected {:?}",
+        "{kind} at revision {}: client {} called {:?}\n  received {:?}\n  expected {:?}",
         told.revision, operation.client, operation.call, told, expected
     ))
 }
 
-/// Writes whose outcome their clients never learned.
+/// Writes for which the client received no response.
 struct Unknown {
     puts: HashMap<u64, u64>,
     deletes: Vec<(Key, Key, u64)>,
@@ -145,8 +144,8 @@ impl Unknown {
         unknown
     }
 
-    /// The changes of a revision that nobody was told of, and the earliest moment at which they can have been made: each must have
-    /// been asked for, or be the end of a lease.
+    /// Attributes each change of an unacknowledged revision to an indeterminate write or the end of a lease. Returns the changes
+    /// and the earliest time at which they could have been applied.
     fn explain(&self, state: &State, revision: i64, seen: &[Seen]) -> Result<(Vec<Change>, u64), String> {
         let mut changes = Vec::new();
         let mut earliest = 0;
@@ -155,17 +154,17 @@ impl Unknown {
             match now {
                 Some(held) => {
                     let Some(&called) = self.puts.get(&held.value) else {
-                        return Err(format!("nobody put what made revision {revision}: {key:08} = {held:?}"));
+                        return Err(format!("no client wrote the value at revision {revision}: {key:08} = {held:?}"));
                     };
                     earliest = earliest.max(called);
                     let (created, version) = before.map_or((revision, 1), |held| (held.created, held.version + 1));
                     if (held.created, held.modified, held.version) != (created, revision, version) {
-                        return Err(format!("{key:08} was seen as {held:?} at {revision}, after {before:?}"));
+                        return Err(format!("{key:08} was observed as {held:?} at revision {revision}, after {before:?}"));
                     }
                 }
                 None => {
                     let Some(held) = before else {
-                        return Err(format!("{key:08} was deleted at {revision}, where it did not exist"));
+                        return Err(format!("{key:08} was deleted at revision {revision}, but did not exist"));
                     };
                     let asked = self
                         .deletes
@@ -176,7 +175,7 @@ impl Unknown {
                     match asked {
                         Some(called) if held.lease == 0 => earliest = earliest.max(called),
                         None if held.lease == 0 => {
-                            return Err(format!("nobody deleted {key:08}, which is gone at {revision}: {held:?}"));
+                            return Err(format!("no client deleted {key:08}, which disappeared at revision {revision}: {held:?}"));
                         }
                         _ => {}
                     }
@@ -188,7 +187,7 @@ impl Unknown {
     }
 }
 
-/// Each value is written by one step of one call, so it cannot appear twice unless a proposal was applied twice.
+/// Every put has a unique value, so a repeated value means that a proposal was applied twice.
 fn never_twice(log: &Log) -> Result<(), String> {
     let mut written: HashMap<u64, i64> = HashMap::new();
     for (revision, change) in log.from(Log::FIRST) {
@@ -204,11 +203,11 @@ fn never_twice(log: &Log) -> Result<(), String> {
     Ok(())
 }
 
-/// When something took effect, in the order of the store and on the clients' clock.
+/// An operation's position in revision order and its real-time interval.
 #[derive(Clone, Copy, Debug)]
 struct Effect {
     place: i64,
-    /// A read comes after the write at its place.
+    /// A read is ordered after the write with the same revision.
     read: bool,
     called: u64,
     answered: u64,
@@ -218,7 +217,7 @@ struct Effect {
 impl Effect {
     fn of(done: &Done) -> Option<Effect> {
         let (answered, answer) = done.answer.as_ref()?;
-        // Who asks one member for what it knows is told where that holds, and not that it is the newest.
+        // Serializable reads may be stale, so they have no real-time constraint.
         if done.call.serializable {
             return None;
         }
@@ -232,11 +231,11 @@ impl Effect {
     }
 }
 
-/// Nothing that was called after an answer may take effect before what was answered. From the last effect to the first: the
-/// earliest answer among those with later effects must not precede a call.
+/// An operation invoked after another completed must not be ordered before it. Scans backwards, tracking the earliest completion
+/// among the later effects.
 fn sweep(mut effects: Vec<Effect>) -> Result<(), String> {
     effects.sort_unstable_by_key(|effect| (effect.place, effect.read));
-    // Reads at one place may take effect in any order: each group is compared with later groups only.
+    // Reads at the same revision are unordered, so compare each group only with later groups.
     let sooner = |one: Option<Effect>, other: Option<Effect>| match (one, other) {
         (Some(one), Some(other)) => Some(if other.answered < one.answered { other } else { one }),
         (one, other) => one.or(other),
@@ -252,7 +251,7 @@ fn sweep(mut effects: Vec<Effect>) -> Result<(), String> {
             && later.answered < effect.called
         {
             return Err(format!(
-                "a stale {}: client {} was answered at revision {}, at {} ns, but {} called at {} ns holds at revision {}",
+                "stale {}: client {} completed at revision {} at {} ns, but {}, invoked at {} ns, took effect at revision {}",
                 if effect.read { "read" } else { "write" },
                 later.what,
                 later.place,

@@ -1,4 +1,4 @@
-//! Clients that put, delete, read and swap, and remember what they were told.
+//! Clients that issue puts, deletes, reads and transactions, and record the responses.
 
 use crate::etcd::under_load::chaos::model::{Answer, Call, Done, Guard, Key, Step, Target, Told};
 use crate::etcd::under_load::chaos::scene::{Chance, Scene};
@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Few enough that clients meet.
+/// Number of keys, small enough to cause contention.
 pub const KEYS: Key = 200;
-/// Longer than an election; shorter than what a member allows itself, so that clients give up on answers that still come.
+/// Longer than an election but shorter than the server's timeout, so that clients abandon requests that may still complete.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// How much of the past stays readable.
+/// Number of revisions that compaction retains.
 const KEPT: i64 = 5_000;
 
-/// One client: one operation at a time, until so many were called by all of them.
+/// Issues one operation at a time until the shared operation count is reached.
 pub async fn client(number: u32, scene: Arc<Scene>) {
     let mut chance = Chance::new(scene.seed, u64::from(number) + 1);
     let mut members: Vec<_> = (0..scene.endpoints.len()).map(|member| KvClient::new(scene.channel(member))).collect();
@@ -42,12 +42,12 @@ pub async fn client(number: u32, scene: Arc<Scene>) {
             Ok(Err(Failure::Compacted)) => None,
             Ok(Err(Failure::Unanswered)) | Err(_) => {
                 member = (member + 1) % members.len();
-                // A member that refuses at once is not to be asked a million times.
+                // Back off, in case members fail requests immediately.
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 None
             }
         };
-        // A read without an answer says nothing.
+        // A failed read does not constrain the history.
         if answer.is_some() || call.may_write() {
             done.push(Done { client: number, call, called, answer });
         }
@@ -60,7 +60,7 @@ pub async fn client(number: u32, scene: Arc<Scene>) {
 
 fn choose(chance: &mut Chance, scene: &Scene, known: &HashMap<Key, i64>) -> Call {
     let mut key = || {
-        // Half of all on a few keys.
+        // Half of the operations target a few hot keys.
         let keys = if chance.one_in(2) { 10 } else { KEYS };
         chance.below(u64::from(keys)) as Key
     };
@@ -78,26 +78,26 @@ fn choose(chance: &mut Chance, scene: &Scene, known: &HashMap<Key, i64>) -> Call
             let back = chance.below(KEPT as u64 / 2) as i64;
             Call { revision: (scene.head.load(Ordering::Relaxed) - back).max(1), ..Call::one(single(one)) }
         }
-        // Swap what was not changed since it was last seen.
+        // Compare-and-swap on the last known mod revision.
         77..90 => Call {
             guards: vec![Guard { key: one, target: Target::Modified, equals: known.get(&one).copied().unwrap_or(0) }],
             then: vec![put(one)],
             otherwise: vec![single(one)],
             ..Call::default()
         },
-        // Move one key to another, or found the first.
+        // Create the first key if it is absent; otherwise move it to the second.
         90..95 if one != other => Call {
             guards: vec![Guard { key: one, target: Target::Version, equals: 0 }],
             then: vec![put(one), single(other)],
             otherwise: vec![Step::Delete { from: one, to: one + 1 }, put(other), single(one)],
             ..Call::default()
         },
-        // Several at once.
+        // Multi-key transaction.
         _ => Call { then: vec![put(KEYS + one), put(2 * KEYS + one), single(one)], ..Call::default() },
     }
 }
 
-/// Remembers when keys were last changed.
+/// Updates the last known mod revision of each key.
 fn learn(known: &mut HashMap<Key, i64>, call: &Call, answer: &Answer) {
     let steps = if answer.succeeded { &call.then } else { &call.otherwise };
     for (step, told) in steps.iter().zip(&answer.told) {
@@ -113,7 +113,7 @@ fn learn(known: &mut HashMap<Key, i64>, call: &Call, answer: &Answer) {
     }
 }
 
-/// Compacts now and then, never what the watcher of everything has not seen.
+/// Compacts periodically, staying behind the audit watcher.
 pub async fn compactor(scene: Arc<Scene>) {
     let mut chance = Chance::new(scene.seed, 1 << 32);
     let mut compacted = 0;

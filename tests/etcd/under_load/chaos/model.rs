@@ -1,13 +1,13 @@
-//! What clients ask and are told, in numbers, and what a store that works would have told them.
+//! Sequential model of the key-value store.
 //!
-//! Keys are numbers of eight digits and values are numbers, too, each written at most once: whoever finds a value knows who wrote it.
+//! Keys and values are integers. Each value is written at most once, so it identifies its writer.
 
 use std::collections::BTreeMap;
 
-/// A key; as text it has eight digits, so that order is order.
+/// Encoded as eight digits, so that byte order equals numeric order.
 pub type Key = u32;
 
-/// A key's value, and what etcd keeps of its life.
+/// A value and its MVCC metadata.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Held {
     pub value: u64,
@@ -17,7 +17,7 @@ pub struct Held {
     pub lease: i64,
 }
 
-/// One step of a transaction; a plain request is a transaction of one.
+/// One operation of a transaction. A plain request is modeled as a single-step transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
     Put { key: Key, value: u64, lease: i64 },
@@ -25,7 +25,7 @@ pub enum Step {
     Range { from: Key, to: Key },
 }
 
-/// What a step was answered. Puts and deletes ask for what was there before.
+/// The result of a step. Puts and deletes return the previous values.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Told {
     Put(Option<Held>),
@@ -33,16 +33,16 @@ pub enum Told {
     Ranged(Vec<(Key, Held)>),
 }
 
-/// What a guard looks at.
+/// The field that a guard compares.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Target {
-    /// The revision of the last change; 0 where there is no key.
+    /// Mod revision, or 0 if the key does not exist.
     Modified,
-    /// The number of changes since the creation; 0 where there is no key.
+    /// Version, or 0 if the key does not exist.
     Version,
 }
 
-/// A comparison for equality.
+/// An equality comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Guard {
     pub key: Key,
@@ -56,13 +56,12 @@ pub struct Call {
     pub guards: Vec<Guard>,
     pub then: Vec<Step>,
     pub otherwise: Vec<Step>,
-    /// A range as of this revision; 0 for now.
+    /// Revision to read at, or 0 for the latest.
     pub revision: i64,
-    /// A range of what one member knows.
+    /// Whether to read from the member's local state.
     pub serializable: bool,
 }
 
-/// An answer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Answer {
     pub revision: i64,
@@ -70,21 +69,21 @@ pub struct Answer {
     pub told: Vec<Told>,
 }
 
-/// A request, when it was called and when it was answered, in nanoseconds of the test's clock.
+/// A recorded request. Times are nanoseconds on the test clock.
 #[derive(Clone, Debug)]
 pub struct Done {
     pub client: u32,
     pub call: Call,
     pub called: u64,
-    /// `None`: the client never learned the outcome.
+    /// Completion time and result, or `None` if the outcome is indeterminate.
     pub answer: Option<(u64, Answer)>,
 }
 
-/// One key's change.
+/// A change to one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Change {
     pub key: Key,
-    /// `None`: deleted.
+    /// `None` if the key was deleted.
     pub now: Option<Held>,
     pub before: Option<Held>,
 }
@@ -98,7 +97,6 @@ impl Call {
         Call { then: vec![step], ..Call::default() }
     }
 
-    /// Whether it could change anything.
     pub fn may_write(&self) -> bool {
         self.then.iter().chain(&self.otherwise).any(|step| !matches!(step, Step::Range { .. }))
     }
@@ -109,7 +107,7 @@ impl Call {
 }
 
 impl Answer {
-    /// Whether, by its own account, it changed anything.
+    /// Whether the response reports a modification.
     pub fn wrote(&self) -> bool {
         self.told.iter().any(|told| match told {
             Told::Put(_) => true,
@@ -137,7 +135,7 @@ impl State {
             })
     }
 
-    /// What a call is told if its changes make `revision`, and which changes those are.
+    /// Returns the expected result and changes of executing `call` at `revision`, without applying them.
     pub fn answer(&self, call: &Call, revision: i64) -> (Answer, Vec<Change>) {
         let succeeded = call.guards.iter().all(|guard| self.holds(guard));
         let mut state = Overlay { under: self, over: BTreeMap::new() };
@@ -157,7 +155,7 @@ impl State {
     }
 }
 
-/// A state, and what a transaction has changed of it so far.
+/// A transaction's pending changes on top of a base state.
 struct Overlay<'a> {
     under: &'a State,
     over: BTreeMap<Key, Option<Held>>,

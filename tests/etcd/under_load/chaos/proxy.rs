@@ -1,12 +1,12 @@
-//! A network that can be cut: every connection between members, and between clients and members, goes through here.
+//! A fault-injecting TCP proxy for all peer and client connections.
 //!
 //! ```text
-//!   members dial each other's advertised peer address ──▶ a listener of ours ──▶ the real one
-//!   clients dial a member's advertised address        ──▶ a listener of ours ──▶ the real one
+//!   member ──▶ advertised peer address (proxy)   ──▶ real peer listener
+//!   client ──▶ advertised client address (proxy) ──▶ real client listener
 //! ```
 //!
-//! What flows is decided for each ordered pair of nodes, as a network would: who blocks 1 → 2 blocks what 1 says on connections that
-//! 2 opened, too, and 2 → 1 goes on.
+//! Faults apply per direction, as in a real network. Blocking 1 → 2 also blocks data that 1 sends on connections opened by 2, and
+//! does not affect 2 → 1.
 
 use crate::etcd::under_load::chaos::engine::Engine;
 use crate::etcd::under_load::chaos::sockets;
@@ -19,57 +19,57 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 pub const MEMBERS: usize = 3;
-/// All clients are one node of the network.
+/// Node index shared by all clients.
 pub const CLIENTS: usize = MEMBERS;
 const NODES: usize = MEMBERS + 1;
-/// A piece that is delayed as a whole.
+/// Maximum size of a chunk, the unit of forwarding and delay.
 const PIECE: usize = 64 << 10;
 
-/// What happens to bytes from one node to another.
+/// State of the link from one node to another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flow {
     Open,
-    /// Each piece waits for so long.
+    /// Delays each chunk by this duration.
     Slow(Duration),
-    /// They are kept and arrive once the pair is open again, as TCP brings them after a partition that was short.
+    /// Holds data until the link reopens, like TCP retransmission after a short partition.
     Held,
-    /// As `Held`, and whoever dials a member to which no pair of members is open gets no answer, as if packets were lost.
+    /// Like `Held`. In addition, connection attempts to a member whose peer links are all lost hang, as if packets were dropped.
     Lost,
-    /// Connections end, and new ones end at once.
+    /// Closes existing connections, and new ones immediately.
     Cut,
 }
 
-/// From whom to whom.
+/// Link states, indexed by `[source][target]`.
 pub type Flows = [[Flow; NODES]; NODES];
 
 pub const OPEN: Flows = [[Flow::Open; NODES]; NODES];
 
-/// The network; whoever holds it decides what flows.
+/// Handle for changing the link states.
 pub struct Network {
     flows: watch::Sender<Flows>,
     carried: Arc<AtomicU64>,
     _engine: Engine,
 }
 
-/// A listener of ours, and where it leads.
+/// A proxy listener and its upstream.
 pub struct Door {
-    /// The port that others know.
+    /// Listens on the advertised port.
     pub listener: std::net::TcpListener,
-    /// The port of the member.
+    /// The member's real port.
     pub port: u16,
     pub member: usize,
-    /// Whether members come through it, and not clients.
+    /// Whether the route carries peer traffic rather than client traffic.
     pub of_peers: bool,
 }
 
 impl Network {
-    /// Opens `doors`; `pids` are the members' processes, which change when they are started again.
+    /// Starts proxying `routes`. `pids` holds the members' current process ids, which change on restart.
     pub fn open(doors: Vec<Door>, pids: &Arc<[AtomicU32; MEMBERS]>) -> Network {
         let engine = Engine::start("network");
         let (flows, _) = watch::channel(OPEN);
         let carried = Arc::new(AtomicU64::new(0));
         for door in doors {
-            door.listener.set_nonblocking(true).expect("a listener that waits for nobody");
+            door.listener.set_nonblocking(true).expect("set nonblocking");
             engine.handle().spawn(accept(door, flows.subscribe(), pids.clone(), carried.clone()));
         }
         Network { flows, carried, _engine: engine }
@@ -79,15 +79,14 @@ impl Network {
         self.flows.send_replace(flows);
     }
 
-    /// How many bytes have gone through.
     pub fn carried(&self) -> u64 {
         self.carried.load(Ordering::Relaxed)
     }
 }
 
 async fn accept(door: Door, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU32; MEMBERS]>, carried: Arc<AtomicU64>) {
-    let known = door.listener.local_addr().expect("a bound address").port();
-    let listener = TcpListener::from_std(door.listener).expect("a listener");
+    let known = door.listener.local_addr().expect("get local address").port();
+    let listener = TcpListener::from_std(door.listener).expect("register listener");
     let is_lost = |flows: &Flows| {
         let mut others = (0..MEMBERS).filter(|&other| other != door.member);
         door.of_peers && others.all(|other| [flows[other][door.member], flows[door.member][other]].contains(&Flow::Lost))
@@ -100,24 +99,24 @@ async fn accept(door: Door, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU32;
                 if !is_there {
                     return;
                 }
-                // Linux answers nobody while one more than the backlog waits to be accepted.
-                rustix::net::listen(&listener, 0).expect("a listener");
+                // Linux ignores new connection attempts once backlog + 1 connections are queued.
+                rustix::net::listen(&listener, 0).expect("shrink backlog");
                 let waits = TcpStream::connect(("127.0.0.1", known)).await;
                 let _ = changes.wait_for(|flows| !is_lost(flows)).await.is_ok();
-                rustix::net::listen(&listener, 1024).expect("a listener");
+                rustix::net::listen(&listener, 1024).expect("restore backlog");
                 drop(waits);
                 continue;
             }
         };
         let Ok((near, from)) = accepted else { continue };
         let dialer = if door.of_peers { sockets::owner(from.port(), known, &pids[..]) } else { Some(CLIENTS) };
-        // Whoever dialled and died meanwhile has nothing to say.
+        // The dialing process has already exited.
         let Some(dialer) = dialer else { continue };
         tokio::spawn(carry(near, dialer, door.member, door.port, flows.clone(), carried.clone()));
     }
 }
 
-/// Both directions of a connection, until either end closes it or the network does.
+/// Forwards both directions until either end closes the connection or the link is closed.
 async fn carry(near: TcpStream, dialer: usize, member: usize, port: u16, flows: watch::Receiver<Flows>, carried: Arc<AtomicU64>) {
     let cut = |flows: &Flows| flows[dialer][member] == Flow::Cut || flows[member][dialer] == Flow::Cut;
     if cut(&flows.borrow()) {

@@ -1,4 +1,4 @@
-//! What all clients share: the clock, the addresses, what they have recorded, and how far the test is.
+//! State shared by all clients: the clock, endpoints, recorded histories and test progress.
 
 use crate::etcd::under_load::chaos::leased::Leased;
 use crate::etcd::under_load::chaos::model::Done;
@@ -8,40 +8,39 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};
 
-/// Shared by all tasks of all clients.
 pub struct Scene {
-    /// Where clients dial, by member.
+    /// Client URL of each member.
     pub endpoints: Vec<String>,
     pub seed: u64,
     begin: Instant,
-    /// How many operations are to be called, and how many have been.
+    /// Total number of operations to invoke.
     pub operations: u64,
     pub called: AtomicU64,
-    /// The newest revision that anybody was told of.
+    /// Highest revision in any response.
     pub head: AtomicI64,
-    /// Up to where the watcher of everything has seen it.
+    /// Revision up to which the audit watcher has received all events.
     pub audited: AtomicI64,
-    /// Numbers of values that were written.
+    /// Counter for unique values.
     values: AtomicU64,
-    /// No new work: what is under way comes to its end.
+    /// When set, clients finish in-flight work and start no more.
     pub over: AtomicBool,
-    /// Up to where watchers must have heard everything before they may stop; 0 until that is known.
+    /// Revision that watchers must reach before they stop, or 0 until it is known.
     pub last: AtomicI64,
     pub compactions: AtomicU32,
     pub record: Mutex<Record>,
 }
 
-/// What clients leave behind.
+/// The histories recorded by clients.
 #[derive(Default)]
 pub struct Record {
     pub done: Vec<Done>,
     pub watched: Vec<Watched>,
     pub leased: Vec<Leased>,
-    /// Findings that need no history.
+    /// Violations detected without a history check.
     pub wrong: Vec<String>,
-    /// When which compactions were asked for.
+    /// Request time and revision of each compaction.
     pub compacted: Vec<(u64, i64)>,
-    /// Renewals that were answered, of all leases.
+    /// Total number of acknowledged lease renewals.
     pub renewals: u64,
 }
 
@@ -63,7 +62,7 @@ impl Scene {
         }
     }
 
-    /// Nanoseconds since the beginning.
+    /// Nanoseconds since the test started.
     pub fn now(&self) -> u64 {
         self.begin.elapsed().as_nanos() as u64
     }
@@ -85,17 +84,17 @@ impl Scene {
     }
 
     pub fn record(&self) -> std::sync::MutexGuard<'_, Record> {
-        self.record.lock().expect("no client panics while it records")
+        self.record.lock().expect("lock is not poisoned")
     }
 
-    /// A connection to a member that comes and goes with it.
+    /// Returns a lazy channel to a member, which reconnects automatically.
     pub fn channel(&self, member: usize) -> Channel {
-        let endpoint = Endpoint::from_shared(self.endpoints[member % self.endpoints.len()].clone()).expect("a good address");
+        let endpoint = Endpoint::from_shared(self.endpoints[member % self.endpoints.len()].clone()).expect("valid URL");
         endpoint.connect_timeout(Duration::from_secs(1)).tcp_nodelay(true).connect_lazy()
     }
 }
 
-/// Chance, from a seed (SplitMix64).
+/// Seeded SplitMix64 generator.
 pub struct Chance(u64);
 
 impl Chance {

@@ -1,10 +1,10 @@
-//! Whose socket it is: the kernel knows which process dialled.
+//! Finds the process that owns a TCP socket.
 
 use std::fs;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Which of `pids` holds the socket on loopback from `local` to `remote`.
+/// Returns the index in `pids` of the process that owns the loopback socket from port `local` to `remote`.
 pub fn owner(local: u16, remote: u16, pids: &[AtomicU32]) -> Option<usize> {
     let socket = format!("socket:[{}]", inode(local, remote)?);
     pids.iter().position(|pid| {
@@ -15,36 +15,36 @@ pub fn owner(local: u16, remote: u16, pids: &[AtomicU32]) -> Option<usize> {
     })
 }
 
-/// The socket's number, as sock_diag(7) tells it. /proc/net/tcp has it, too, but lists every socket of the machine: where other tests have
-/// left thousands, members would dial faster than it can be read, and no connection would ever come about.
+/// Looks up the socket's inode with sock_diag(7). /proc/net/tcp lists every socket on the machine: with thousands left by other
+/// tests, members would redial faster than it can be read and never connect.
 #[cfg(target_os = "linux")]
 fn inode(local: u16, remote: u16) -> Option<u32> {
     use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
 
-    /// Of messages of netlink (`struct nlmsghdr`).
+    /// Size of `struct nlmsghdr`.
     const HEADER: usize = 16;
     const SOCK_DIAG_BY_FAMILY: u16 = 20;
 
     let [here, any] = [Ipv4Addr::LOCALHOST.octets(), [0; 4]];
     let question = [
-        &72_u32.to_ne_bytes()[..], // struct nlmsghdr: how long it all is,
+        &72_u32.to_ne_bytes()[..], // struct nlmsghdr: total length
         &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),
-        &1_u16.to_ne_bytes(), // that it is a question,
+        &1_u16.to_ne_bytes(), // NLM_F_REQUEST
         &[0; 8],
-        &[2, 6, 0, 0], // struct inet_diag_req_v2: IPv4, TCP,
-        &[0xff; 4],    // in any state,
+        &[2, 6, 0, 0], // struct inet_diag_req_v2: IPv4, TCP
+        &[0xff; 4],    // any state
         &local.to_be_bytes(),
         &remote.to_be_bytes(),
         &[here, any, any, any].concat(),
         &[here, any, any, any].concat(),
-        &[0; 4],    // on any interface,
-        &[0xff; 8], // whatever its cookie
+        &[0; 4],    // any interface
+        &[0xff; 8], // any cookie
     ]
     .concat();
-    let kernel = socket(AddressFamily::NETLINK, SocketType::DGRAM, Some(netlink::SOCK_DIAG)).expect("Linux");
-    send(&kernel, &question, SendFlags::empty()).expect("the kernel listens");
+    let kernel = socket(AddressFamily::NETLINK, SocketType::DGRAM, Some(netlink::SOCK_DIAG)).expect("open netlink socket");
+    send(&kernel, &question, SendFlags::empty()).expect("send sock_diag request");
     let mut answer = [0; 256];
-    let (size, _) = recv(&kernel, &mut answer[..], RecvFlags::empty()).expect("the kernel answers");
+    let (size, _) = recv(&kernel, &mut answer[..], RecvFlags::empty()).expect("receive sock_diag response");
     let is_found = answer[4..6] == SOCK_DIAG_BY_FAMILY.to_ne_bytes();
     // The last field of struct inet_diag_msg.
     let inode = answer[..size].get(HEADER + 68..HEADER + 72)?.try_into().ok()?;
@@ -58,12 +58,12 @@ fn inode(_local: u16, _remote: u16) -> Option<u32> {
 
 #[test]
 fn the_kernel_knows_who_dialled() {
-    let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-    let remote = listener.local_addr().expect("a bound address").port();
-    let dialled = std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, remote)).expect("a listener");
-    let local = dialled.local_addr().expect("a bound address").port();
+    let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("bind listener");
+    let remote = listener.local_addr().expect("get local address").port();
+    let dialled = std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, remote)).expect("connect to listener");
+    let local = dialled.local_addr().expect("get local address").port();
     let pids = [1, std::process::id()].map(AtomicU32::new);
     assert_eq!(owner(local, remote, &pids), Some(1));
     drop(dialled);
-    assert_eq!(owner(local, remote, &pids), None, "who dialled has gone");
+    assert_eq!(owner(local, remote, &pids), None, "a closed socket has no owner");
 }

@@ -1,29 +1,28 @@
-//! Whether a watcher was told everything that happened to its keys, once and in order, over all its resumptions.
+//! Checks that a watcher received every event for its keys exactly once and in order, across reconnections.
 
 use crate::etcd::under_load::chaos::linear::Log;
 use crate::etcd::under_load::chaos::model::{Change, Held, Key};
 
-/// One thing that a watcher heard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Heard {
     Event {
         revision: i64,
         key: Key,
         now: Option<Held>,
-        /// What was there before, for those who asked.
+        /// The previous value, if requested.
         before: Option<Held>,
-        /// When, on the test's clock.
+        /// Receive time on the test clock.
         at: u64,
-        /// The number of the response that carried it.
+        /// Sequence number of the response that contained the event.
         response: u32,
     },
-    /// A progress notification: everything up to this revision was heard.
+    /// A progress notification: all events up to this revision were delivered.
     Bookmark { revision: i64 },
-    /// What it wanted next was compacted; it goes on at this revision.
+    /// The next revision was compacted, and the watcher resumes at `to`.
     Jump { to: i64 },
 }
 
-/// A watcher's life.
+/// A watcher's parameters and the notifications that it received.
 #[derive(Clone, Debug, Default)]
 pub struct Watched {
     pub name: String,
@@ -32,16 +31,17 @@ pub struct Watched {
     pub before: bool,
     pub puts: bool,
     pub deletes: bool,
-    /// The first revision that it asked for.
+    /// Start revision.
     pub start: i64,
     pub heard: Vec<Heard>,
-    /// Up to which revision it waited to hear everything.
+    /// Revision up to which the watcher waited for events.
     pub end: i64,
-    /// How often it asked anew, on whichever member.
+    /// Number of times that the watch was re-created.
     pub resumed: u32,
 }
 
-/// The first contradiction between what happened and what the watcher heard. `compacted`: when which compactions were asked for.
+/// Fails with the first mismatch between `log` and the watcher's events. `compactions` holds the request time and revision of
+/// each compaction.
 pub fn check(log: &Log, watched: &Watched, compacted: &[(u64, i64)]) -> Result<(), String> {
     let wrong = |what: String| {
         Err(format!("watcher {} ({:08}..{:08} from {}): {what}", watched.name, watched.from, watched.to, watched.start))
@@ -50,7 +50,7 @@ pub fn check(log: &Log, watched: &Watched, compacted: &[(u64, i64)]) -> Result<(
         (watched.from..watched.to).contains(&change.key) && if change.now.is_some() { watched.puts } else { watched.deletes }
     };
     let mut expected = log.from(watched.start).filter(|(_, change)| wanted(change)).peekable();
-    // The last event, and the response that carried it; up to where it was told that it had heard everything.
+    // The previous event with its response number, and the latest bookmark.
     let mut last: Option<(i64, Key, u32)> = None;
     let mut complete = watched.start - 1;
     for heard in &watched.heard {
@@ -58,11 +58,11 @@ pub fn check(log: &Log, watched: &Watched, compacted: &[(u64, i64)]) -> Result<(
             Heard::Event { revision, key, now, before, at, response } => {
                 if let Some((last_revision, last_key, last_response)) = last {
                     if (revision, key) == (last_revision, last_key) {
-                        return wrong(format!("the event of {key:08} at {revision} was doubled"));
+                        return wrong(format!("event for {key:08} at {revision} was duplicated"));
                     }
                     if revision < last_revision {
                         return wrong(format!(
-                            "the event of {key:08} at {revision} came after {last_revision}: doubled or out of order"
+                            "event for {key:08} at {revision} came after {last_revision}: duplicated or out of order"
                         ));
                     }
                     if revision == last_revision && response != last_response {
@@ -70,27 +70,27 @@ pub fn check(log: &Log, watched: &Watched, compacted: &[(u64, i64)]) -> Result<(
                     }
                 }
                 if revision <= complete {
-                    return wrong(format!("the event of {key:08} at {revision} came after a bookmark at {complete}"));
+                    return wrong(format!("event for {key:08} at {revision} came after a bookmark at {complete}"));
                 }
                 match expected.next() {
                     None => return wrong(format!("{key:08} = {now:?} at {revision} never happened")),
                     Some((at, change)) if (at, change.key) != (revision, key) => {
-                        let what = if (at, change.key) < (revision, key) { "lost" } else { "never there, or out of order" };
+                        let what = if (at, change.key) < (revision, key) { "lost" } else { "spurious or out of order" };
                         return wrong(format!(
-                            "an event was {what}: heard {key:08} at {revision}, expected {:08} at {at}",
+                            "an event was {what}: received {key:08} at {revision}, expected {:08} at {at}",
                             change.key
                         ));
                     }
                     Some((_, change)) if change.now != now => {
-                        return wrong(format!("{key:08} at {revision} was {:?}, and heard as {now:?}", change.now));
+                        return wrong(format!("{key:08} at {revision} was {:?}, but received as {now:?}", change.now));
                     }
-                    // What was there before may have been compacted by the time at which a watcher that is behind hears of it.
+                    // The previous value may be compacted before a lagging watcher receives the event.
                     Some((_, change))
                         if watched.before
                             && change.before != before
                             && !(before.is_none() && compacted.iter().any(|&(called, upto)| called < at && upto >= revision)) =>
                     {
-                        return wrong(format!("before {revision} {key:08} was {:?}, and heard as {before:?}", change.before));
+                        return wrong(format!("value of {key:08} before {revision} was {:?}, but received as {before:?}", change.before));
                     }
                     Some(_) => {}
                 }
@@ -107,7 +107,7 @@ pub fn check(log: &Log, watched: &Watched, compacted: &[(u64, i64)]) -> Result<(
     }
     match expected.next_if(|(at, _)| *at <= watched.end) {
         Some((at, change)) => {
-            wrong(format!("an event was lost: {:08} at {at}; it waited for all up to {}", change.key, watched.end))
+            wrong(format!("an event was lost: {:08} at {at}; the watcher waited up to revision {}", change.key, watched.end))
         }
         None => Ok(()),
     }

@@ -1,4 +1,4 @@
-//! Clients that watch, move from member to member, and go on where they were.
+//! Watch clients that switch between members and resume from their last revision.
 
 use crate::etcd::under_load::chaos::scene::{Chance, Scene};
 use crate::etcd::under_load::chaos::watched::{Heard, Watched};
@@ -13,23 +13,22 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// For the beginning of a stream.
+/// Timeout for opening a watch stream.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// After so many silences of half a second it tries another member.
+/// Maximum number of consecutive 500 ms idle periods before switching members.
 const SILENCES: u32 = 6;
 
-/// How one resumption ended.
 enum End {
-    /// It heard everything that there will be.
+    /// The watcher reached the final revision.
     Complete,
-    /// The stream broke off, or it was time to go.
+    /// The stream failed, or the watcher is due to switch members.
     Over,
-    /// What it wanted next is compacted up to here.
+    /// The next revision was compacted. Holds the compact revision.
     Compacted(i64),
 }
 
-/// Watches from `watched.start` on until it has heard everything up to the scene's last revision. `audits`: it watches everything,
-/// and the compactor waits for it.
+/// Watches from `history.start` to the final revision. `is_audit` marks the audit watcher, which covers all keys and holds back
+/// the compactor.
 pub async fn watcher(number: u32, mut watched: Watched, audits: bool, scene: Arc<Scene>) {
     let mut chance = Chance::new(scene.seed, (2 << 32) + u64::from(number));
     let mut next = watched.start;
@@ -40,7 +39,7 @@ pub async fn watcher(number: u32, mut watched: Watched, audits: bool, scene: Arc
             End::Over => {}
             End::Compacted(to) => {
                 if to <= next {
-                    scene.wrong(format!("watcher {} wanted {next} and was told that {to} is compacted", watched.name));
+                    scene.wrong(format!("watcher {} requested revision {next}, but was canceled with compact revision {to}", watched.name));
                 }
                 watched.heard.push(Heard::Jump { to });
                 next = next.max(to);
@@ -64,11 +63,11 @@ async fn listen(
     let (requests, outgoing) = mpsc::channel(8);
     let request = |union| WatchRequest { request_union: Some(union) };
     let create = RequestUnion::CreateRequest(create(watched, *next));
-    requests.send(request(create)).await.expect("there is room for one");
+    requests.send(request(create)).await.expect("queue create request");
     let mut client = WatchClient::new(scene.channel(member)).max_decoding_message_size(usize::MAX);
     let Ok(Ok(answer)) = tokio::time::timeout(PATIENCE, client.watch(Outgoing(outgoing))).await else { return End::Over };
     let mut stream = answer.into_inner();
-    // Sometimes it stays for a moment, sometimes for long.
+    // Stay on this member for a random duration.
     let stay = if audits { 10_000 } else { 4_000 };
     let leave = tokio::time::Instant::now() + Duration::from_millis(200 + chance.below(stay));
     let mut silent = 0;
@@ -85,7 +84,7 @@ async fn listen(
             Ok(Ok(Some(said))) => said,
             Ok(_) => return End::Over,
             Err(_) => {
-                // Silence: either nothing happened, or the member is cut off. It is asked how far it is.
+                // Request progress to distinguish an idle stream from a partitioned member.
                 silent += 1;
                 let asked = requests.try_send(request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
                 if asked.is_err() || silent > SILENCES {
@@ -132,11 +131,11 @@ fn create(watched: &Watched, start: i64) -> WatchCreateRequest {
     }
 }
 
-/// Notes the events, and where to go on.
+/// Records a response's events and advances `next`.
 fn take(said: &WatchResponse, watched: &mut Watched, next: &mut i64, response: u32, scene: &Scene) -> Result<(), Failure> {
     let at = scene.now();
     for event in &said.events {
-        let kv = event.kv.as_ref().ok_or_else(|| Failure::Garbled("an event without a key".to_owned()))?;
+        let kv = event.kv.as_ref().ok_or_else(|| Failure::Garbled("event without a key".to_owned()))?;
         let (key, now) = match event.r#type() {
             EventType::Put => wire::held(kv).map(|(key, held)| (key, Some(held)))?,
             EventType::Delete => (wire::key_of(&kv.key)?, None),
@@ -146,7 +145,8 @@ fn take(said: &WatchResponse, watched: &mut Watched, next: &mut i64, response: u
         *next = (*next).max(kv.mod_revision + 1);
     }
     let header = said.header.as_ref().map_or(0, |header| header.revision);
-    // An answer to a request for progress goes to the whole stream (-1); one by itself names the watcher. Both promise that all was said.
+    // Requested progress notifications have watch id -1, and periodic ones have the watcher's id. Both guarantee that all earlier
+    // events were delivered.
     if said.events.is_empty() && !said.created && header > 0 {
         watched.heard.push(Heard::Bookmark { revision: header });
         *next = (*next).max(header + 1);

@@ -1,4 +1,4 @@
-//! The model's words as etcd's messages, and back.
+//! Conversion between model types and etcd's gRPC messages.
 
 use crate::etcd::under_load::chaos::model::{Answer, Call, Guard, Held, Key, Step, Target, Told};
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -15,14 +15,13 @@ use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
-/// Why an operation has no answer.
 #[derive(Debug)]
 pub enum Failure {
-    /// The member said so, or nothing came: what was asked may have happened, or may yet.
+    /// The request failed or timed out. It may have been applied, or may be applied later.
     Unanswered,
-    /// What it asked for is compacted.
+    /// The requested revision is compacted.
     Compacted,
-    /// The answer is no answer to what was asked: a finding in itself.
+    /// The response is invalid for the request, which is itself a violation.
     Garbled(String),
 }
 
@@ -32,10 +31,10 @@ pub fn key_text(key: Key) -> Vec<u8> {
 
 pub fn key_of(text: &[u8]) -> Result<Key, Failure> {
     let number = std::str::from_utf8(text).ok().filter(|text| text.len() == 8).and_then(|text| text.parse().ok());
-    number.ok_or_else(|| Failure::Garbled(format!("a key that nobody wrote: {:?}", String::from_utf8_lossy(text))))
+    number.ok_or_else(|| Failure::Garbled(format!("unexpected key: {:?}", String::from_utf8_lossy(text))))
 }
 
-/// A value's number, and as many more bytes as it says: a value that was cut or mixed up is recognised.
+/// Encodes a value with padding derived from it, so that truncated or mixed values are detected.
 pub fn value_text(value: u64) -> Vec<u8> {
     let mut text = format!("{value:020}").into_bytes();
     text.extend((0..value % 250).map(|byte| b'a' + ((value + byte) % 26) as u8));
@@ -46,12 +45,12 @@ pub fn held(kv: &KeyValue) -> Result<(Key, Held), Failure> {
     let value: Option<u64> =
         kv.value.get(..20).and_then(|digits| std::str::from_utf8(digits).ok()).and_then(|text| text.parse().ok());
     let value = value.filter(|value| value_text(*value) == kv.value);
-    let value = value.ok_or_else(|| Failure::Garbled(format!("a value that nobody wrote: {kv:?}")))?;
+    let value = value.ok_or_else(|| Failure::Garbled(format!("corrupt value: {kv:?}")))?;
     let held = Held { value, created: kv.create_revision, modified: kv.mod_revision, version: kv.version, lease: kv.lease };
     Ok((key_of(&kv.key)?, held))
 }
 
-/// What a client still has to say on a stream.
+/// The request half of a bidirectional stream.
 pub struct Outgoing<T>(pub mpsc::Receiver<T>);
 
 impl<T> futures_core::Stream for Outgoing<T> {
@@ -62,7 +61,7 @@ impl<T> futures_core::Stream for Outgoing<T> {
     }
 }
 
-/// Asks, and waits for as long as it takes.
+/// Executes `call` without a timeout.
 pub async fn perform(kv: &mut KvClient<Channel>, call: &Call) -> Result<Answer, Failure> {
     if let ([], [step], []) = (&call.guards[..], &call.then[..], &call.otherwise[..]) {
         return Ok(match step {
@@ -95,7 +94,7 @@ pub async fn perform(kv: &mut KvClient<Channel>, call: &Call) -> Result<Answer, 
             Some(Response::ResponsePut(answer)) => told_put(answer),
             Some(Response::ResponseDeleteRange(answer)) => told_deleted(answer),
             Some(Response::ResponseRange(answer)) => told_range(answer),
-            other => Err(Failure::Garbled(format!("no answer to a step: {other:?}"))),
+            other => Err(Failure::Garbled(format!("unexpected step response: {other:?}"))),
         })
         .collect();
     Ok(Answer { revision: revision(answer.header.as_ref())?, succeeded: answer.succeeded, told: told? })
@@ -142,7 +141,7 @@ fn plain(header: Option<&ResponseHeader>, told: Told) -> Result<Answer, Failure>
 }
 
 fn revision(header: Option<&ResponseHeader>) -> Result<i64, Failure> {
-    header.map(|header| header.revision).ok_or_else(|| Failure::Garbled("an answer without a header".to_owned()))
+    header.map(|header| header.revision).ok_or_else(|| Failure::Garbled("response without a header".to_owned()))
 }
 
 fn told_put(answer: &PutResponse) -> Result<Told, Failure> {
@@ -160,7 +159,7 @@ fn told_deleted(answer: &DeleteRangeResponse) -> Result<Told, Failure> {
 fn told_range(answer: &RangeResponse) -> Result<Told, Failure> {
     if answer.more || answer.count != answer.kvs.len() as i64 {
         return Err(Failure::Garbled(format!(
-            "a range of {} keys, with {} found and more: {}",
+            "range returned {} keys, with count = {} and more = {}",
             answer.kvs.len(),
             answer.count,
             answer.more

@@ -1,4 +1,4 @@
-//! gRPC by hand, so that it can be wrong.
+//! A minimal gRPC client that can send invalid requests.
 
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget};
 use etcd_wire::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request as Op};
@@ -17,13 +17,13 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 pub type Body = BoxBody<Bytes, Infallible>;
-/// A connection on which many requests may be open.
+/// A multiplexed HTTP/2 connection.
 pub type Client = SendRequest<Body>;
 
-/// A connection; its driver goes on by itself until the connection ends.
+/// Connects and spawns the task that drives the connection.
 pub async fn connect(url: &str) -> Client {
-    let socket = TcpStream::connect(url.strip_prefix("http://").expect("a plain URL")).await.expect("a member that listens");
-    let (client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.expect("HTTP/2");
+    let socket = TcpStream::connect(url.strip_prefix("http://").expect("HTTP URL")).await.expect("connect to member");
+    let (client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.expect("HTTP/2 handshake");
     tokio::spawn(connection);
     client
 }
@@ -31,15 +31,14 @@ pub async fn connect(url: &str) -> Client {
 pub fn request(path: &str, body: Body) -> Request<Body> {
     let request =
         Request::post(format!("http://member{path}")).header("content-type", "application/grpc").header("te", "trailers");
-    request.body(body).expect("a request")
+    request.body(body).expect("valid request")
 }
 
-/// A whole body.
 pub fn whole(bytes: impl Into<Bytes>) -> Body {
     Full::new(bytes.into()).boxed()
 }
 
-/// A body that begins so and never ends.
+/// A body that yields `bytes` and never finishes.
 pub fn endless(bytes: &Bytes) -> Body {
     let mut first = Some(bytes.clone());
     let frames = Pieces(Box::new(move || first.take()));
@@ -52,24 +51,24 @@ impl futures_core::Stream for Pieces {
     type Item = Result<Frame<Bytes>, Infallible>;
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut std::task::Context<'_>) -> Poll<Option<Self::Item>> {
-        // Nobody wakes whoever waits for the rest.
+        // No waker is registered, so the stream stays pending forever.
         (self.0)().map_or(Poll::Pending, |bytes| Poll::Ready(Some(Ok(Frame::data(bytes)))))
     }
 }
 
-/// A message as gRPC frames it.
+/// Adds gRPC's length prefix to `message`.
 pub fn framed(message: &[u8]) -> Vec<u8> {
     [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat()
 }
 
-/// The code with which a call ended; `None` if it broke off.
+/// Returns the call's gRPC status code, or `None` on a transport error.
 pub async fn call(url: &str, path: &str, body: Vec<u8>) -> Option<String> {
     let mut client = connect(url).await;
     let answer = tokio::time::timeout(Duration::from_secs(30), async {
         let answer = client.send_request(request(path, whole(body))).await.ok()?;
         code(answer).await
     });
-    answer.await.expect("an answer within half a minute")
+    answer.await.expect("response arrives within 30 s")
 }
 
 pub async fn code(answer: Response<Incoming>) -> Option<String> {
@@ -81,7 +80,7 @@ pub async fn code(answer: Response<Incoming>) -> Option<String> {
     body.trailers()?.get("grpc-status").map(said)
 }
 
-/// Lets a connection get as far as it can.
+/// Waits until the connection can send a request. Returns false if it is closed.
 pub async fn ready(client: &mut Client) -> bool {
     poll_fn(|cx| client.poll_ready(cx)).await.is_ok()
 }
@@ -90,12 +89,12 @@ pub fn put(key: &str) -> RequestOp {
     RequestOp { request: Some(Op::RequestPut(PutRequest { key: key.to_owned().into(), ..PutRequest::default() })) }
 }
 
-/// So many puts in one transaction.
+/// A transaction with `count` puts.
 pub fn wide(count: usize) -> TxnRequest {
     TxnRequest { success: (0..count).map(|n| put(&format!("wide/{n}"))).collect(), ..TxnRequest::default() }
 }
 
-/// So many comparisons.
+/// A transaction with `count` comparisons.
 pub fn compares(count: usize) -> TxnRequest {
     let compare = Compare {
         result: CompareResult::Equal.into(),
@@ -106,7 +105,7 @@ pub fn compares(count: usize) -> TxnRequest {
     TxnRequest { compare: vec![compare; count], ..TxnRequest::default() }
 }
 
-/// A transaction within a transaction, so many levels deep, as bytes: its message would be too deep for the stack.
+/// Encodes a transaction nested `levels` deep by hand, because the message type would overflow the stack.
 pub fn deep(levels: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for _ in 0..levels {
@@ -129,7 +128,7 @@ fn field(tag: u8, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A range over all there is.
+/// A framed range request for the whole keyspace.
 pub fn everything() -> Vec<u8> {
     let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), serializable: true, ..RangeRequest::default() };
     framed(&all.encode_to_vec())

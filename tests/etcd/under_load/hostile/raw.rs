@@ -1,4 +1,4 @@
-//! Bytes to a port, without a library that would make them well-formed.
+//! Raw TCP access, for sending malformed data.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -6,14 +6,14 @@ use std::time::Duration;
 
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// A connection; what goes wrong on it is the other side's good right.
+/// A connection that ignores I/O errors, since the server may legitimately close it.
 pub struct Connection(TcpStream);
 
 impl Connection {
     pub fn open(url: &str) -> Connection {
-        let address = url.strip_prefix("http://").expect("a plain URL");
-        let stream = TcpStream::connect(address).expect("a member that accepts connections");
-        stream.set_write_timeout(Some(Duration::from_secs(1))).expect("a timeout");
+        let address = url.strip_prefix("http://").expect("HTTP URL");
+        let stream = TcpStream::connect(address).expect("connect to member");
+        stream.set_write_timeout(Some(Duration::from_secs(1))).expect("set write timeout");
         Connection(stream)
     }
 
@@ -22,7 +22,7 @@ impl Connection {
         self
     }
 
-    /// What comes back until the other side closes, or is silent for so long.
+    /// Sends `bytes`, then reads until the server closes the connection or is idle for `timeout`.
     pub fn say_and_listen(self, bytes: &[u8], patience: Duration) -> Vec<u8> {
         let mut stream = self.say(bytes).0;
         let _ = stream.set_read_timeout(Some(patience));
@@ -38,7 +38,7 @@ impl Connection {
     }
 }
 
-/// The status of the answer to a well-formed request; "" if there was none.
+/// Sends a well-formed request. Returns the HTTP status code, or "" if there is no response.
 pub fn ask(url: &str, method: &str, path: &str, headers: &str, body: &[u8]) -> String {
     let head =
         format!("{method} {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {}\r\n{headers}\r\n", body.len());

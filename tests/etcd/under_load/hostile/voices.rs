@@ -1,4 +1,4 @@
-//! Messages of forged members: well-formed enough to be read, and nonsense.
+//! Forged peer messages that decode successfully but are semantically invalid.
 
 use etcd_wire::pb::raftpb::{ConfState, Entry, Message, Snapshot, SnapshotMetadata};
 use prost::Message as _;
@@ -11,7 +11,7 @@ const APP: u32 = 3;
 const SNAP: u32 = 7;
 const VOTE: u32 = 5;
 
-/// What a forger knows of the cluster.
+/// The cluster state known to an impersonator.
 pub struct Scene {
     pub victim: u64,
     pub others: Vec<u64>,
@@ -20,7 +20,7 @@ pub struct Scene {
     pub index: u64,
 }
 
-/// In whose name a message is sent, and to whom.
+/// The claimed sender and recipient of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Voice {
     Stranger,
@@ -80,12 +80,12 @@ pub fn messages(kind: u32, voice: Voice, scene: &Scene) -> Vec<Message> {
     messages
 }
 
-/// Few messages with much in them, as they are sent.
+/// Encoded messages with very large payloads or entry counts.
 pub fn oversized(scene: &Scene) -> Vec<Vec<u8>> {
     let (from, to) = Voice::Member.names(scene);
     let plain =
         |kind| Message { r#type: Some(kind), to: Some(to), from: Some(from), term: Some(scene.term), ..Message::default() };
-    // A field that repeats may follow all others, and a million of them are quicker repeated than made.
+    // Protobuf allows appending a repeated field, and repeating its bytes is faster than encoding a million entries.
     let empty_entry = Message { entries: vec![Entry::default()], ..Message::default() }.encode_to_vec();
     let mut messages = Vec::new();
     for kind in 0..=24 {
@@ -110,20 +110,21 @@ fn snapshot(term: u64, index: u64, voters: Vec<u64>) -> Snapshot {
     Snapshot { data: None, metadata: Some(SnapshotMetadata { conf_state, index: Some(index), term: Some(term) }) }
 }
 
-/// What an entry may hold that no member can apply: bytes that are no request, an empty request, users, and changes of the members.
+/// Entry types and payloads that no member can apply: undecodable bytes, an empty request, a v2 write and invalid configuration
+/// changes.
 pub fn undecodable() -> Vec<(u32, Vec<u8>)> {
     vec![
         (0, b"\xff\xff\xff\xff".to_vec()),
         (0, vec![0x0a]),
-        (0, vec![0xa2, 0x06, 0x02, 0x08, 0x07]), // a header with id 7, and nothing else
-        (0, b"\x08\x07\x12\x03PUT\x1a\x04/1/a\x22\x01x".to_vec()), // a write through etcd's first interface
+        (0, vec![0xa2, 0x06, 0x02, 0x08, 0x07]), // only a header with id 7
+        (0, b"\x08\x07\x12\x03PUT\x1a\x04/1/a\x22\x01x".to_vec()), // a v2 API write
         (1, b"\xff\xff".to_vec()),
         (2, vec![]), // ConfChangeV2
         (9, vec![]),
     ]
 }
 
-/// The leader's append of one entry after the last, with the news that it is committed.
+/// Forges an append from the leader that adds and commits one entry.
 pub fn append(scene: &Scene, (kind, data): (u32, Vec<u8>)) -> Message {
     let entry = Entry { r#type: Some(kind), term: Some(scene.term), index: Some(scene.index + 1), data: Some(data.into()) };
     Message {
@@ -139,7 +140,7 @@ pub fn append(scene: &Scene, (kind, data): (u32, Vec<u8>)) -> Message {
     }
 }
 
-/// Bodies of snapshots, each with more headers.
+/// Returns invalid snapshot requests as (extra headers, body).
 pub fn snapshots(scene: &Scene) -> Vec<(String, Vec<u8>)> {
     let ours = "x-quorate-incarnation: 7\r\n".to_owned();
     let (from, to) = Voice::Member.names(scene);
@@ -177,7 +178,7 @@ pub fn snapshots(scene: &Scene) -> Vec<(String, Vec<u8>)> {
     bodies
 }
 
-/// CRC-32C, bit by bit.
+/// Bitwise CRC-32C.
 fn checksum(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(u32::MAX, |sum, &byte| {
         (0..8).fold(sum ^ u32::from(byte), |sum, _| if sum & 1 == 1 { sum >> 1 ^ 0x82f6_3b78 } else { sum >> 1 })
@@ -188,10 +189,10 @@ fn framed(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u64).to_be_bytes(), bytes].concat()
 }
 
-/// Answers everybody who opens a stream at `url` with nonsense, for so long; how often.
+/// Serves malformed peer streams at `url` for `duration`. Returns the number of streams served.
 pub fn serve_streams(url: &str, cluster: u64, scene: &Scene, duration: Duration) -> usize {
-    let listener = TcpListener::bind(url.strip_prefix("http://").expect("a plain URL")).expect("a port that was left");
-    listener.set_nonblocking(true).expect("a socket");
+    let listener = TcpListener::bind(url.strip_prefix("http://").expect("HTTP URL")).expect("bind the stopped member's peer port");
+    listener.set_nonblocking(true).expect("set nonblocking");
     let bodies = streams(scene);
     let end = Instant::now() + duration;
     let (mut served, mut held) = (0, Vec::new());
@@ -211,7 +212,7 @@ pub fn serve_streams(url: &str, cluster: u64, scene: &Scene, duration: Duration)
         );
         let _ = socket.write_all(&[head.as_bytes(), body, b"\r\n"].concat());
         served += 1;
-        // Some are left open, some end in the middle.
+        // Keep half of the streams open, and close the others mid-body.
         if served % 2 == 0 {
             held.push(socket);
         }
@@ -231,10 +232,10 @@ fn streams(scene: &Scene) -> Vec<Vec<u8>> {
         [&[2][..], &100_u64.to_be_bytes(), b"short"].concat(),
         framed(b"\xff\xff\xff"),
         (1_u64 << 28).to_be_bytes().to_vec(),
-        // Entry after entry of nothing, as many as were announced.
+        // A huge entry count, followed by empty entries.
         [&[1][..], &u64::MAX.to_be_bytes(), &vec![0; 1 << 20]].concat(),
     ];
-    // The one who is gone speaks with its own voice.
+    // Impersonate the stopped member.
     let speaker = Scene { victim: scene.others[0], others: vec![scene.victim, scene.others[1]], ..*scene };
     for kind in 0..=24 {
         let frames: Vec<u8> =

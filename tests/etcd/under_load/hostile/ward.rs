@@ -1,4 +1,4 @@
-//! A cluster under a light load, and what must be true of it after everything.
+//! A cluster under a light write load, with invariants to check after each attack.
 
 use crate::etcd::under_load::Quiet;
 use crate::etcd::under_load::hostile::raw;
@@ -20,21 +20,20 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tonic::transport::{Channel, Endpoint};
 
-/// What a member may take, whatever happens: many times what it needs, and far from what it was sent.
+/// Maximum RSS of a member: well above normal usage, and well below the amount of data sent to it.
 const RESIDENT_MAX: u64 = 1 << 30;
-/// Longer than a busy machine stops a process for, so that nobody but the hostile ends a leadership.
+/// Timeouts that exceed scheduling stalls on a busy machine, so that only an attack can cause a leader change.
 const TIMING: [&str; 2] = ["--heartbeat-interval=300", "--election-timeout=3000"];
 
-/// What a disturbance may do to the leadership.
+/// The allowed effect of an attack on leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Leader {
-    /// Nothing.
+    /// Leader and term must not change.
     Same,
-    /// Cost elections.
+    /// Elections are allowed.
     Any,
 }
 
-/// Where a member is found.
 pub struct Place {
     pub client: String,
     pub peer: String,
@@ -53,13 +52,13 @@ pub struct Ward {
 impl Ward {
     pub fn open() -> Ward {
         let alone = Quiet::wait();
-        // Thousands of connections begin here.
+        // The tests open thousands of connections.
         let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("as many files as we may open");
+        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("raise file descriptor limit");
         let cluster = Cluster::start_with(&[Kind::Quorate; 3], &TIMING, &[]);
         let places: Vec<Place> =
             cluster.members.iter().map(|member| Place { client: member.client.clone(), peer: member.peer.clone() }).collect();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
         let load = Load::start(places.iter().map(|place| place.client.clone()).collect());
         let ward = Ward {
             cluster: RefCell::new(cluster),
@@ -70,7 +69,7 @@ impl Ward {
             headers: OnceCell::new(),
             _alone: alone,
         };
-        ward.check("nothing yet", Leader::Any);
+        ward.check("startup", Leader::Any);
         ward
     }
 
@@ -95,11 +94,11 @@ impl Ward {
 
     fn header(&self, index: usize) -> (u64, u64) {
         let mut header = None;
-        wait("a member to say who it is", || {
+        wait("the member to report its id", || {
             header = self.status(index).and_then(|status| status.header);
             header.is_some()
         });
-        header.map(|header| (header.cluster_id, header.member_id)).expect("waited for it")
+        header.map(|header| (header.cluster_id, header.member_id)).expect("header was received")
     }
 
     pub fn cluster_id(&self) -> u64 {
@@ -112,7 +111,7 @@ impl Ward {
         format!("x-server-version: 3.5.16\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: {cluster:x}\r\n")
     }
 
-    /// What a forger can know before turning to member `victim`.
+    /// Collects the cluster state needed to forge messages to `victim`.
     pub fn scene(&self, victim: usize) -> Scene {
         let status = self.agreed();
         let id = |index| self.header(index).1;
@@ -120,10 +119,10 @@ impl Ward {
         Scene { victim: id(victim), others, leader: status.leader, term: status.raft_term, index: status.raft_index }
     }
 
-    /// The same once nothing is on its way any more.
+    /// Like `view`, but first waits until no entries are in flight.
     pub fn settled_scene(&self, victim: usize) -> Scene {
         let mut last = 0;
-        wait("the log to come to rest", || {
+        wait("the log to stop growing", || {
             let indexes: BTreeSet<u64> = (0..3).filter_map(|index| Some(self.status(index)?.raft_index)).collect();
             let rests = indexes.len() == 1 && indexes.contains(&last);
             last = indexes.last().copied().unwrap_or(0);
@@ -133,7 +132,7 @@ impl Ward {
         self.scene(victim)
     }
 
-    /// Sends a message as a request of its own; the status of the answer.
+    /// POSTs one message to `/raft` and returns the HTTP status code.
     pub fn post(&self, victim: usize, message: &Message) -> String {
         self.post_bytes(victim, &message.encode_to_vec())
     }
@@ -148,7 +147,7 @@ impl Ward {
 
     pub fn leader(&self) -> usize {
         let leader = self.agreed().leader;
-        (0..3).find(|&index| self.header(index).1 == leader).expect("one of three")
+        (0..3).find(|&index| self.header(index).1 == leader).expect("leader is a member")
     }
 
     pub fn follower(&self) -> usize {
@@ -179,10 +178,10 @@ impl Ward {
         self.load.paused.store(false, Ordering::SeqCst);
     }
 
-    /// What a member says whose leader all members name.
+    /// Waits until all running members agree on the leader and term, and returns one member's status.
     fn agreed(&self) -> StatusResponse {
         let mut agreed = None;
-        wait("a leader of whom all know", || {
+        wait("all members to agree on a leader", || {
             let running: Vec<usize> = (0..3).filter(|&index| self.cluster.borrow().members[index].is_running()).collect();
             let all: Vec<StatusResponse> = running.iter().filter_map(|&index| self.status(index)).collect();
             let views: BTreeSet<(u64, u64)> = all.iter().map(|status| (status.leader, status.raft_term)).collect();
@@ -190,37 +189,37 @@ impl Ward {
             agreed = all.into_iter().next().filter(|_| one);
             agreed.is_some()
         });
-        agreed.expect("waited for it")
+        agreed.expect("members agreed")
     }
 
-    /// All members are alive, well and of reasonable size, puts go on, and what was acknowledged is there.
+    /// Asserts that all members are healthy and within the memory limit, that puts succeed, and that no acknowledged put is lost.
     pub fn check(&self, after: &str, leader: Leader) {
         let mut sizes = Vec::new();
         for member in &self.cluster.borrow().members {
-            let resident = resident(member.pid()).unwrap_or_else(|| panic!("{} died of {after}", member.name));
-            assert!(resident < RESIDENT_MAX, "{} takes {} MiB after {after}", member.name, resident >> 20);
+            let resident = resident(member.pid()).unwrap_or_else(|| panic!("{} exited after {after}", member.name));
+            assert!(resident < RESIDENT_MAX, "{} uses {} MiB after {after}", member.name, resident >> 20);
             sizes.push(resident >> 20);
             member.wait_healthy();
         }
         let before = self.load.count();
-        wait(&format!("puts to go on after {after}"), || self.load.count() > before + 10);
+        wait(&format!("puts to succeed after {after}"), || self.load.count() > before + 10);
 
         let status = self.agreed();
         let now = (status.leader, status.raft_term);
         let then = self.leadership.replace(now);
-        assert!(leader == Leader::Any || then == now, "the leader (id, term) was {then:x?} and is {now:x?} after {after}");
+        assert!(leader == Leader::Any || then == now, "leader (id, term) changed from {then:x?} to {now:x?} after {after}");
 
         let acknowledged = self.load.acknowledged.lock().expect("not poisoned").clone();
         for place in &self.places {
             let found = self.block_on(found(&place.client));
             let lost: Vec<&String> = acknowledged.difference(&found).take(5).collect();
-            assert!(lost.is_empty(), "{lost:?} were acknowledged and are gone at {} after {after}", place.client);
+            assert!(lost.is_empty(), "acknowledged keys {lost:?} are missing on {} after {after}", place.client);
         }
         println!("after {after}: {sizes:?} MiB resident, {} puts acknowledged", acknowledged.len());
     }
 }
 
-/// The resident bytes of a process; `None` if it is dead.
+/// Returns a process's RSS in bytes, or `None` if it has exited.
 pub fn resident(pid: u32) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
@@ -229,19 +228,19 @@ pub fn resident(pid: u32) -> Option<u64> {
 }
 
 pub async fn connect(url: &str) -> Option<Channel> {
-    let endpoint = Endpoint::from_shared(url.to_owned()).expect("a good address");
+    let endpoint = Endpoint::from_shared(url.to_owned()).expect("valid URL");
     endpoint.connect_timeout(Duration::from_secs(5)).timeout(Duration::from_secs(20)).connect().await.ok()
 }
 
-/// The keys of the load, as a member that agrees with the others has them.
+/// Lists the workload's keys with linearizable reads.
 async fn found(url: &str) -> BTreeSet<String> {
-    let mut kv = KvClient::new(connect(url).await.expect("a healthy member"));
+    let mut kv = KvClient::new(connect(url).await.expect("connect to member"));
     let mut keys = BTreeSet::new();
     let mut next = b"load/".to_vec();
     loop {
         let range =
             RangeRequest { key: next.into(), range_end: "load0".into(), keys_only: true, limit: 1000, ..RangeRequest::default() };
-        let answer = kv.range(range).await.expect("a healthy member").into_inner();
+        let answer = kv.range(range).await.expect("range succeeds").into_inner();
         keys.extend(answer.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()));
         match answer.kvs.last() {
             Some(last) if answer.more => next = [&last.key[..], &[0]].concat(),
@@ -250,7 +249,7 @@ async fn found(url: &str) -> BTreeSet<String> {
     }
 }
 
-/// Some puts a second to each member, each under a key of its own.
+/// Background puts of unique keys to each member, at a low rate.
 struct Load {
     acknowledged: Arc<Mutex<BTreeSet<String>>>,
     paused: Arc<AtomicBool>,
@@ -263,7 +262,7 @@ impl Load {
         let (acknowledged, paused, over) = (Arc::default(), Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
         let shared = (Arc::clone(&acknowledged), paused.clone(), over.clone());
         let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
             runtime.block_on(async {
                 let (acknowledged, paused, over) = shared;
                 let tasks: Vec<_> = urls
@@ -274,7 +273,7 @@ impl Load {
                     })
                     .collect();
                 for task in tasks {
-                    task.await.expect("a load that ends in peace");
+                    task.await.expect("join workload task");
                 }
             });
         });
@@ -304,7 +303,7 @@ async fn client(
 ) {
     let mut kv = None;
     for n in 0.. {
-        // The load's pace, not a wait for anything.
+        // Rate limit.
         tokio::time::sleep(Duration::from_millis(20)).await;
         if over.load(Ordering::SeqCst) {
             return;

@@ -1,4 +1,4 @@
-//! Watches, leases and a lock made of both.
+//! Watches, leases, and a lock built on both.
 
 use crate::{failure, show};
 use etcd_client::{
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 pub(crate) async fn watches(client: &mut Client, other: &mut Client) -> Result<(), Error> {
     let head = client.put("w/0", "head", None).await?.header().map_or(0, |header| header.revision());
-    // A member that has heard of nothing later than the reader has.
+    // A linearizable read ensures that the watched member has applied the put.
     other.get("w/0", None).await?;
     println!("from now:");
     let mut stream = other.watch("w/", Some(WatchOptions::new().with_prefix().with_prev_key())).await?;
@@ -34,7 +34,7 @@ pub(crate) async fn watches(client: &mut Client, other: &mut Client) -> Result<(
     client.put("w/f", "too early", None).await?;
     client.put("w/f", "in time", None).await?;
     events(&mut stream, 1).await?;
-    println!("a transaction's, at once:");
+    println!("events of one transaction:");
     let mut stream = client.watch("w/", Some(WatchOptions::new().with_prefix().with_watch_id(7))).await?;
     stream.watch("w/a", Some(WatchOptions::new().with_watch_id(8).with_fragment())).await?;
     while !matches!(stream.message().await?, Some(said) if said.created() && said.watch_id() == 8) {}
@@ -77,14 +77,14 @@ pub(crate) async fn watches(client: &mut Client, other: &mut Client) -> Result<(
 pub(crate) async fn leases(client: &mut Client) -> Result<(), Error> {
     let granted = client.lease_grant(60, Some(LeaseGrantOptions::new().with_id(4711))).await?;
     println!("lease {}: granted {}", granted.id(), granted.ttl());
-    println!("the same again: {}", failure(client.lease_grant(60, Some(LeaseGrantOptions::new().with_id(4711))).await));
+    println!("duplicate grant: {}", failure(client.lease_grant(60, Some(LeaseGrantOptions::new().with_id(4711))).await));
     println!("too long: {}", failure(client.lease_grant(9_000_000_001, None).await));
     println!("too short: granted {}", client.lease_grant(1, Some(LeaseGrantOptions::new().with_id(4712))).await?.ttl());
     for key in ["l/1", "l/2"] {
         client.put(key, "x", Some(PutOptions::new().with_lease(4711))).await?;
     }
     let live = client.lease_time_to_live(4711, Some(LeaseTimeToLiveOptions::new().with_keys())).await?;
-    // In no order.
+    // Keys are returned in arbitrary order.
     let mut keys: Vec<String> = live.keys().iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect();
     keys.sort();
     println!("lease {}: of {}, {} left, keys {}", live.id(), live.granted_ttl(), (58..=60).contains(&live.ttl()), keys.join(" "));
@@ -97,8 +97,8 @@ pub(crate) async fn leases(client: &mut Client) -> Result<(), Error> {
     client.lease_revoke(4711).await?;
     events(&mut stream, 2).await?;
     println!("revoked twice: {}", failure(client.lease_revoke(4711).await));
-    println!("renewed after all: {}", failure(client.lease_keep_alive(4711).await));
-    println!("left after all: {}", client.lease_time_to_live(4711, None).await?.ttl());
+    println!("keep-alive after revoke: {}", failure(client.lease_keep_alive(4711).await));
+    println!("TTL after revoke: {}", client.lease_time_to_live(4711, None).await?.ttl());
 
     let short = client.lease_grant(2, None).await?.id();
     let begin = Instant::now();
@@ -108,8 +108,8 @@ pub(crate) async fn leases(client: &mut Client) -> Result<(), Error> {
     Ok(())
 }
 
-/// The recipe of all: a key of one's own under the lock's name, on a lease; the oldest holds the lock, and each waits for the next
-/// older to go.
+/// The standard lock recipe: each client creates a leased key under the lock's prefix. The oldest key holds the lock, and the
+/// other clients wait for older keys to be deleted.
 struct Lock {
     key: String,
     revision: i64,
@@ -150,7 +150,7 @@ pub(crate) async fn locks(first: &mut Client, second: &mut Client) -> Result<(),
     waited?;
     println!("the first left: {}; held by the second: {}", left?.deleted(), two.is_held(first).await?);
     let three = Lock::queue(first).await?;
-    // Its holder dies: the lock is free once the lease is.
+    // Simulate the holder's crash: the lock is released with its lease.
     let (waited, revoked) = tokio::join!(three.wait(first), second.lease_revoke(two.lease));
     waited?;
     revoked?;
@@ -163,7 +163,7 @@ fn revision(said: &etcd_client::WatchResponse) -> i64 {
     said.header().map_or(0, |header| header.revision())
 }
 
-/// The next events of a stream.
+/// Prints the next `count` events.
 async fn events(stream: &mut WatchStream, mut count: usize) -> Result<(), Error> {
     while count > 0 {
         let Some(said) = stream.message().await? else { break };
@@ -178,7 +178,7 @@ async fn events(stream: &mut WatchStream, mut count: usize) -> Result<(), Error>
 fn say(event: &Event) -> String {
     let kind = if event.event_type() == EventType::Put { "put" } else { "delete" };
     let before = event.prev_kv().map_or_else(String::new, |kv| format!(" after {}", show(kv)));
-    // A lease has another id each time.
+    // Omit the lease id, which differs between runs.
     let kv = event.kv().map_or_else(
         || "none".into(),
         |kv| {

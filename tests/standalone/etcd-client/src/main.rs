@@ -1,6 +1,6 @@
-//! Drives a cluster with Rust's etcd-client crate and prints what it answers, so that two clusters can be compared.
+//! Exercises a cluster with the etcd-client crate and prints the responses, so that two clusters can be compared.
 //!
-//! Usage: etcd-client-check ENDPOINT…   (the first one leads)
+//! Usage: `etcd-client-check ENDPOINT…`, with the leader first.
 
 mod everyday;
 
@@ -62,7 +62,7 @@ async fn main() -> Result<(), Error> {
     everyday::leases(&mut last).await?;
     everyday::locks(&mut client, &mut last).await?;
 
-    // All endpoints, balanced.
+    // Load-balance across all endpoints.
     let mut all = Client::connect(&endpoints, None).await?;
     for i in 0..6 {
         all.put("balanced", i.to_string(), None).await?;

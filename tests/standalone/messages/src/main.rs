@@ -1,4 +1,5 @@
-//! `messages check` compares the Rust in `crates/etcd/wire/src/pb` with what etcd's .proto files say; `messages write` writes it anew.
+//! Generates `crates/etcd/wire/src/pb` from etcd's .proto files. `messages check` verifies the checked-in code, and `messages
+//! write` regenerates it.
 
 mod services;
 
@@ -14,11 +15,11 @@ use std::process::{Command, Stdio};
 
 const FILES: [&str; 6] = ["raft_internal.proto", "raftpb.proto", "leasepb.proto", "v3lockpb.proto", "v3electionpb.proto", HEALTH];
 
-/// Not etcd's but gRPC's own.
+/// Defined by gRPC, not by etcd.
 const HEALTH: &str = "health.proto";
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).ok_or("this lies in the repository")?;
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).ok_or("cannot find the repository root")?;
     let folder = root.join("crates/etcd/wire/src/pb");
     let mut texts = BTreeMap::<PathBuf, String>::new();
     let (modules, descriptors) = generate(&root.join("crates/etcd/wire/proto"))?;
@@ -41,7 +42,7 @@ fn write(folder: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dy
         fs::remove_dir_all(folder)?;
     }
     for (path, content) in files {
-        fs::create_dir_all(path.parent().ok_or("a file lies in a folder")?)?;
+        fs::create_dir_all(path.parent().ok_or("output path has no parent directory")?)?;
         fs::write(path, content)?;
     }
     Ok(())
@@ -52,16 +53,16 @@ fn check(folder: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dy
     read(folder, &mut tracked)?;
     let differ = |path: &&PathBuf| tracked.get(*path) != files.get(*path);
     let differing: BTreeSet<&PathBuf> = files.keys().chain(tracked.keys()).filter(differ).collect();
-    if differing.is_empty() { Ok(()) } else { Err(format!("`cargo xtask fix` would write {differing:?}").into()) }
+    if differing.is_empty() { Ok(()) } else { Err(format!("generated files are out of date: {differing:?}; run `cargo xtask fix`").into()) }
 }
 
-/// By the name of a module.
+/// Rust source by module name.
 type Texts = BTreeMap<String, String>;
 
-/// One text of Rust for each .proto file; and all files' descriptions.
+/// Returns one Rust module per .proto file, and the encoded file descriptor set.
 fn generate(folder: &Path) -> Result<(Texts, Vec<u8>), Box<dyn Error>> {
     let mut config = Config::new();
-    // Keys and values are slices of the buffer that they arrived in, never copies.
+    // Decode keys and values as zero-copy slices of the receive buffer.
     config
         .bytes(["."])
         .service_generator(Box::new(Services::default()))
@@ -70,7 +71,7 @@ fn generate(folder: &Path) -> Result<(Texts, Vec<u8>), Box<dyn Error>> {
     let mut requests = Vec::new();
     let mut described = config.load_fds(&FILES, &[folder])?;
     let files = described.file.clone();
-    // Comments, and where everything stands.
+    // Strip comments and source locations.
     described.file.iter_mut().for_each(|file| file.source_code_info = None);
     for file in files {
         let name = file.name().trim_end_matches(".proto").to_owned();
@@ -82,7 +83,7 @@ fn generate(folder: &Path) -> Result<(Texts, Vec<u8>), Box<dyn Error>> {
     let generated = config.generate(requests)?;
     let mut texts: Texts = generated.into_iter().map(|(name, text)| (name.to_string(), text)).collect();
     described.file.retain(|file| file.name() != HEALTH);
-    // A package of several files is one module to whoever uses it.
+    // Expose a package that spans several files as one module.
     for (part, package) in parts {
         texts.entry(part.clone()).or_default().push_str(&format!("use super::{package}::*;\n"));
         texts.entry(package).or_default().push_str(&format!("pub use super::{part}::*;\n"));
@@ -90,7 +91,7 @@ fn generate(folder: &Path) -> Result<(Texts, Vec<u8>), Box<dyn Error>> {
     Ok((texts, described.encode_to_vec()))
 }
 
-/// Gives each module a file of its own, as Rust would have it.
+/// Moves each inline module to a separate file.
 fn split(module: &Path, text: &str, files: &mut BTreeMap<PathBuf, String>) {
     let mut outer = String::new();
     let mut lines = text.lines();
@@ -106,7 +107,7 @@ fn split(module: &Path, text: &str, files: &mut BTreeMap<PathBuf, String>) {
     files.insert(module.with_extension("rs"), outer);
 }
 
-/// As `cargo fmt` leaves it.
+/// Formats `text` as `cargo fmt` would.
 fn format(root: &Path, text: &str) -> Result<String, Box<dyn Error>> {
     let mut rustfmt = Command::new("rustfmt")
         .args(["--edition", "2024", "--config-path"])
@@ -114,13 +115,13 @@ fn format(root: &Path, text: &str) -> Result<String, Box<dyn Error>> {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .map_err(|error| format!("rustfmt is needed (`rustup component add rustfmt`): {error}"))?;
-    rustfmt.stdin.take().expect("it is piped").write_all(text.as_bytes())?;
+        .map_err(|error| format!("failed to run rustfmt (install it with `rustup component add rustfmt`): {error}"))?;
+    rustfmt.stdin.take().expect("stdin is piped").write_all(text.as_bytes())?;
     let output = rustfmt.wait_with_output()?;
-    if output.status.success() { Ok(String::from_utf8(output.stdout)?) } else { Err("rustfmt refuses what was generated".into()) }
+    if output.status.success() { Ok(String::from_utf8(output.stdout)?) } else { Err("rustfmt rejected the generated code".into()) }
 }
 
-/// Every file of a folder and of those in it.
+/// Reads all files under a directory, recursively.
 fn read(folder: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dyn Error>> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();

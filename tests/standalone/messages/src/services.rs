@@ -1,16 +1,15 @@
-//! The Rust of a service: a trait for its server, and a client. What all calls have in common is written by hand, in `etcd::grpc`.
+//! Generates a server trait and a client for each service. The code shared by all calls is handwritten, in `etcd::grpc`.
 
 use prost_build::{Method, Service, ServiceGenerator};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-/// Only for those who ask for an HTTP stack.
+/// Feature gate for code that needs the HTTP stack.
 const FEATURE: &str = "#[cfg(feature = \"grpc\")]";
 
-/// Writes them.
 #[derive(Default)]
 pub(crate) struct Services {
-    /// Messages of the file at hand that calls carry.
+    /// Request and response types used by the current file's services.
     carried: BTreeSet<String>,
 }
 
@@ -21,7 +20,7 @@ impl ServiceGenerator for Services {
         }
         let module = service.name.to_lowercase();
         let written = client(&service, &module, text).and_then(|()| server(&service, &module, text));
-        written.expect("a String takes everything");
+        written.expect("writing to a String cannot fail");
     }
 
     fn finalize(&mut self, text: &mut String) {
@@ -119,17 +118,17 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     writeln!(text, "            _ => return None,\n        }})\n    }}\n}}")
 }
 
-/// As `etcd::grpc` calls it.
+/// Returns the name of the `etcd::grpc` function for the method's streaming mode.
 fn kind(method: &Method) -> &'static str {
     match (method.client_streaming, method.server_streaming) {
         (false, false) => "unary",
         (false, true) => "many_answers",
         (true, true) => "streams",
-        (true, false) => panic!("{}: no service of etcd has such a method", method.proto_name),
+        (true, false) => panic!("{}: client-only streaming is not supported", method.proto_name),
     }
 }
 
-/// A type's name as seen from a module of a service.
+/// Returns a type's path relative to a service module.
 fn local(name: &str) -> String {
     format!("super::{name}")
 }

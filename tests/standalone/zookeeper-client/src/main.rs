@@ -1,4 +1,4 @@
-//! Drives an ensemble with the zookeeper-client crate and prints what it answers, without what differs between two runs.
+//! Exercises an ensemble with the zookeeper-client crate and prints the replies, omitting values that differ between runs.
 
 use std::time::Duration;
 use zookeeper_client as zk;
@@ -9,9 +9,9 @@ static EPHEMERAL: &zk::CreateOptions<'static> = &zk::CreateMode::Ephemeral.with_
 static CONTAINER: &zk::CreateOptions<'static> = &zk::CreateMode::Container.with_acls(zk::Acls::anyone_all());
 
 fn main() {
-    let hosts = std::env::args().nth(1).expect("the addresses of an ensemble");
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let all = async { tokio::time::timeout(Duration::from_secs(60), drive(&hosts)).await.expect("an end within a minute") };
+    let hosts = std::env::args().nth(1).expect("first argument is the connect string");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    let all = async { tokio::time::timeout(Duration::from_secs(60), drive(&hosts)).await.expect("checks finish within 60 s") };
     if let Err(error) = runtime.block_on(all) {
         eprintln!("failed: {error:?}");
         std::process::exit(1);
@@ -78,11 +78,11 @@ async fn watches(client: &zk::Client, hosts: &str) -> Result<(), zk::Error> {
     client.set_data("/crate/watched", b"1", None).await?;
     client.delete("/crate/watched", None).await?;
     for event in [exists.changed().await, children.changed().await] {
-        println!("heard once: {:?} {}", event.event_type, event.path);
+        println!("one-shot watch: {:?} {}", event.event_type, event.path);
     }
     for _ in 0..3 {
         let event = tree.changed().await;
-        println!("heard: {:?} {}", event.event_type, event.path);
+        println!("persistent watch: {:?} {}", event.event_type, event.path);
     }
     drop(tree);
     Ok(())
@@ -108,7 +108,7 @@ async fn several(client: &zk::Client) -> Result<(), zk::Error> {
             zk::MultiReadResult::Data { data, stat } => println!("read: {data:?} {}", show(&stat)),
             zk::MultiReadResult::Children { children } => println!("read: {} children", children.len()),
             zk::MultiReadResult::Error { err } => println!("read: {err:?}"),
-            _ => println!("read: what this program does not know"),
+            _ => println!("read: unknown result type"),
         }
     }
     Ok(())
@@ -128,10 +128,10 @@ async fn access(client: &zk::Client) -> Result<(), zk::Error> {
 }
 
 async fn locks(client: &zk::Client, hosts: &str) -> Result<(), zk::Error> {
-    let prefix = || zk::LockPrefix::new_curator("/crate/locks", "latch-").expect("a good path");
+    let prefix = || zk::LockPrefix::new_curator("/crate/locks", "latch-").expect("valid lock path");
     let options = || {
         let ancestors = zk::CreateMode::Persistent.with_acls(zk::Acls::anyone_all());
-        zk::LockOptions::new(zk::Acls::anyone_all()).with_ancestor_options(ancestors).expect("good options")
+        zk::LockOptions::new(zk::Acls::anyone_all()).with_ancestor_options(ancestors).expect("valid lock options")
     };
     let held = client.lock(prefix(), b"first", options()).await?;
     held.create("/crate/guarded", b"1", OPEN).await?;
@@ -150,7 +150,7 @@ async fn sessions(hosts: &str) -> Result<(), zk::Error> {
     let client = zk::Client::connector().with_detached().connect(hosts).await?;
     client.create("/crate/moving", b"", EPHEMERAL).await?;
     let session = client.into_session();
-    let last = hosts.rsplit(',').next().expect("an address");
+    let last = hosts.rsplit(',').next().expect("connect string has an address");
     let again = zk::Client::connector().with_session(session).connect(last).await?;
     again.sync("/").await?;
     println!("moved: {:?}", again.check_stat("/crate/moving").await?.map(|stat| show(&stat)));
